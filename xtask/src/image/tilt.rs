@@ -1,4 +1,4 @@
-//! The Tiltfile, run on a stand-in for Tilt, which is in no registry: what it names is there.
+//! The Tiltfile, run on a stand-in for Tilt: what it names is there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
