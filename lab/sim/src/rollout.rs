@@ -8,6 +8,9 @@ use crate::operator::nodes::BROKEN;
 /// How the names of versions end that answer one of five requests with an error, whoever was asked if they lead.
 pub(crate) const ERRS: &str = "-errs";
 
+/// For how long users have a version analysed.
+pub(crate) const ANALYSE_SECONDS: i64 = 10;
+
 /// Whether a version does not do.
 pub(crate) fn is_bad(version: &str) -> bool {
     version == BROKEN || version.ends_with(ERRS)
@@ -49,7 +52,7 @@ impl Policy {
 
     /// Says it in a spec.
     pub fn say(self, spec: &mut Value) {
-        let step = json!({ "members": 1, "analyseSeconds": 10, "pause": self == Policy::Paused });
+        let step = json!({ "members": 1, "analyseSeconds": ANALYSE_SECONDS, "pause": self == Policy::Paused });
         match self {
             Policy::None => {}
             Policy::Automatic => spec["rollout"] = json!({ "rollback": "Automatic" }),

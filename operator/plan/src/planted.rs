@@ -37,6 +37,8 @@ quorate_planted::bugs! {
     ForgetsTheRejected,
     /// What is taken back keeps its template: only the partition is raised.
     RaisesThePartitionAlone,
+    /// What is taken back has its template of before, and its pods are left as they are.
+    KeepsTheRejected,
     /// An analysis judges the members that have not got the new revision.
     JudgesTheOthers,
     /// The way back waits until clients suffer no more.
@@ -50,11 +52,12 @@ quorate_planted::bugs! {
 #[cfg(feature = "planted-bugs")]
 impl Bug {
     /// Those that the world of one group does not show, and that of pools does.
-    pub const OF_POOLS: [Bug; 8] = [
+    pub const OF_POOLS: [Bug; 9] = [
         Bug::BelievesEarlierPods,
         Bug::GivesUpWhoIsDown,
         Bug::ForgetsTheRejected,
         Bug::RaisesThePartitionAlone,
+        Bug::KeepsTheRejected,
         Bug::JudgesTheOthers,
         Bug::BudgetBlocksTheWayBack,
         Bug::RaisesBeforePromotion,

@@ -18,6 +18,7 @@ pub mod raft_cluster;
 pub mod rate_limiter;
 mod relation;
 mod request;
+mod share;
 mod summary;
 #[cfg(test)]
 mod tests;
@@ -29,4 +30,5 @@ pub use member::*;
 pub use membership::*;
 pub use relation::*;
 pub use request::*;
+pub use share::*;
 pub use summary::*;

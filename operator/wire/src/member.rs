@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{GroupStatus, SummaryPair};
+use crate::{GroupStatus, LackingShare, SummaryPair};
 
 /// The version of [`MemberStatus`] that this code writes.
 pub const STATUS_VERSION: &str = "quorate.dev/member-status/v1";
@@ -44,6 +44,9 @@ pub struct MemberStatus {
     /// What a restart of this member would interrupt now. Empty: it may be restarted as far as it knows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restart_blockers: Vec<RestartBlocker>,
+    /// Where many lead: what it lacks of its share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lacking_share: Option<LackingShare>,
     /// What people are shown of it, in the kind's own words, the most telling first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub summary: Vec<SummaryPair>,

@@ -24,6 +24,7 @@ fn status() -> MemberStatus {
             code: DISK_FULL.into(),
             message: "words".into(),
         }],
+        lacking_share: None,
         restart_blockers: vec![RestartBlocker {
             code: "Leader".into(),
             message: "words".into(),

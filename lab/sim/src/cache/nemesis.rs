@@ -27,6 +27,7 @@ impl World {
             7 if self.swarm.leaders => self.elect(),
             8 if self.swarm.restarts => self.restart(at),
             9 if self.swarm.outages => self.outage(),
+            10 if self.swarm.restarts => self.give(at, Input::GiveWay),
             _ => {}
         }
     }

@@ -6,7 +6,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use quorate_engine::{Failure, Host, Key, Snapshot};
-use quorate_plan::{Action, Answer, AnyKind, Budget, Env, Event, Object, Observed, is_analysed};
+use quorate_plan::{
+    Action, AnalysisRun, Answer, AnyKind, Budget, Env, Event, Object, Observed, is_analysed,
+};
 use serde_json::Value;
 
 use super::world::World;
@@ -102,6 +104,7 @@ impl<'w> SimHost<'w> {
         Snapshot {
             observed: Observed {
                 shown,
+                argo: world.argo(),
                 budget: Some(Budget { left: 0.5, burns }),
                 stateful_sets: world.api.sets.clone(),
                 pods: world.api.pods.clone(),
@@ -286,6 +289,12 @@ impl Host for SimHost<'_> {
         self.moment(Side::After)
     }
 
+    async fn analyse(&mut self, run: &AnalysisRun) -> Result<(), Failure> {
+        self.moment(Side::Before)?;
+        self.world.make_run(run);
+        self.moment(Side::After)
+    }
+
     async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
         self.world
             .trace(|| format!("event {}: {}", event.reason, event.message));
@@ -298,7 +307,12 @@ impl Host for SimHost<'_> {
         if current != Some(self.version.as_str()) {
             return Err(Failure::Conflict("the resource".into()));
         }
-        let version = self.world.api.set_status(status);
+        let world = &mut *self.world;
+        // A good version the user tries again.
+        if world.user.is_bad() {
+            world.judge.note_rejected(&status["rollout"]);
+        }
+        let version = world.api.set_status(status);
         self.moment(Side::After)?;
         Ok(version)
     }

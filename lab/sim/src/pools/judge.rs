@@ -7,6 +7,7 @@ use quorate_forecast::{Api, set_of};
 use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
 use quorate_plan::testing::group::{Configuration, Id};
 use quorate_wire::Part;
+use serde_json::Value;
 
 use super::members::Members;
 
@@ -26,6 +27,8 @@ pub(super) struct Judge {
     pub wanted: BTreeMap<String, i32>,
     /// Pods that the operator took away, with their UIDs: they are not back yet.
     away: BTreeMap<String, String>,
+    /// The image that was taken back last, with the generation of the spec that asked for it.
+    rejected: Option<(i64, String)>,
     pub drains: bool,
     /// Another hand interferes: what follows is not the operator's doing.
     pub is_blind: bool,
@@ -52,6 +55,15 @@ impl Judge {
         self.healthy = up.filter_map(|pod| members.all.id_of(pod)).collect();
         self.led = members.all.group.leader.is_some();
         self.configuration = members.all.group.configuration().cloned();
+    }
+
+    /// Of a status that is written.
+    pub fn note_rejected(&mut self, rollout: &Value) {
+        let progress = &rollout["progress"];
+        if progress["phase"] == "RolledBack" {
+            let image = rollout["target"]["image"].as_str().map(str::to_owned);
+            self.rejected = progress["generation"].as_i64().zip(image);
+        }
     }
 
     fn is_wanted(&self, pod: &str) -> bool {
@@ -82,6 +94,12 @@ impl Judge {
         let Some(living) = api.sets.get(&set).filter(|_| !self.is_blind) else {
             return Ok(());
         };
+        if let Some((generation, rejected)) = &self.rejected
+            && *generation == api.generation()
+            && image(wanted) == Some(rejected)
+        {
+            return Err(format!("{set} is to run {rejected}, which was taken back"));
+        }
         let grouped = members.all.is_set_of_group(&set);
         let leaving: Vec<_> = (replicas(wanted)..replicas(living))
             .map(|o| pod_name(&set, o))
@@ -205,6 +223,11 @@ fn replicas(set: &StatefulSet) -> i32 {
         .as_ref()
         .and_then(|spec| spec.replicas)
         .unwrap_or(1)
+}
+
+fn image(set: &StatefulSet) -> Option<&String> {
+    let pods = set.spec.as_ref()?.template.spec.as_ref()?;
+    pods.containers.first()?.image.as_ref()
 }
 
 fn partition(set: &StatefulSet) -> i32 {

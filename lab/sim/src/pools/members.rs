@@ -119,11 +119,13 @@ impl Members {
 
     /// Whether clients get errors from anybody.
     pub fn err(&self) -> bool {
-        let mut running = self
-            .processes
-            .iter()
-            .filter(|(pod, _)| self.all.is_running(pod));
-        running.any(|(_, process)| process.version.ends_with(ERRS))
+        self.all.running().any(|pod| self.errs(pod))
+    }
+
+    /// Whether its version is one that answers with errors.
+    pub fn errs(&self, pod: &str) -> bool {
+        let process = self.processes.get(pod);
+        process.is_some_and(|process| process.version.ends_with(ERRS))
     }
 
     fn report(&self, api: &mut Api, now: i64) {

@@ -2,6 +2,7 @@
 //! of StatefulSets, members as simple stand-ins, and faults between any two effects. What only groups can suffer is tried in
 //! [`crate::operator`]. A kind that is added to the registry is driven by all this, and by the suite in `tests`.
 
+mod argo;
 mod host;
 mod judge;
 mod members;

@@ -13,7 +13,7 @@ use crate::seeds::{Bug, Failure};
 pub(super) const PATIENCE: i64 = 240_000;
 
 /// Beside every kind that came to what was specified, and every request and refusal that needs no other fault than those here.
-const OTHERS: [&str; 21] = [
+const OTHERS: [&str; 22] = [
     "Apply",
     "DeletePod",
     "MarkClaim",
@@ -34,13 +34,14 @@ const OTHERS: [&str; 21] = [
     "edit: version that answers with errors",
     "rollout promoted",
     "rollout tried again",
+    "late analysis",
     "deleted",
 ];
 
 /// Those that need a lost or damaged disk, another hand, an earlier resource or much luck: `operator` reaches them. And
 /// certificates, which no resource has here, a budget that burns while nothing else is waited for, and what is asked of a Cache in
 /// mode `Cluster`, which is none here: the tables of decisions have them.
-const ELSEWHERE: [&str; 7] = [
+const ELSEWHERE: [&str; 8] = [
     Refusal::BadCertificates.name(),
     Refusal::BudgetBurns.name(),
     Refusal::ForeignClaim.name(),
@@ -48,6 +49,7 @@ const ELSEWHERE: [&str; 7] = [
     Refusal::ChangeInFlight.name(),
     "SetAside",
     "ShareOut",
+    "GiveWay",
 ];
 
 impl Simulation for Pools {

@@ -13,6 +13,7 @@ use quorate_plan::{Answer, AnyKind};
 use serde_json::{Value, json};
 
 use super::NAME;
+use super::argo::Runs;
 use super::host::{Hit, SimHost};
 use super::judge::Judge;
 use super::members::{Members, Process};
@@ -33,6 +34,8 @@ pub(super) struct World {
     pub user: User,
     pub counters: Counters,
     controller: Controller,
+    /// Where Argo Rollouts is installed.
+    pub runs: Option<Runs>,
     /// What the members answered last.
     pub answers: BTreeMap<String, Answer>,
     memory: Memory,
@@ -62,6 +65,7 @@ impl World {
         world.api.rules.max_unavailable_gate = max_unavailable_gate;
         world.calm_from += calm_for;
         world.controller = controller;
+        world.runs = (calm_for % 3 == 0).then(Runs::new);
         world.print = print;
         world
     }
@@ -91,6 +95,7 @@ impl World {
             user,
             counters: Counters::default(),
             controller: Controller::default(),
+            runs: None,
             answers: BTreeMap::new(),
             memory: Memory::default(),
             next_round: now,
@@ -177,6 +182,7 @@ impl World {
         }
         let stepped = self.members.step(&mut self.api, &mut self.rng, self.now);
         self.hold(stepped);
+        self.scrape();
         let faults = self.faults_allowed().then_some(&mut self.rng);
         if self.controller.is_due(true, self.now, faults) {
             self.controller.looks();

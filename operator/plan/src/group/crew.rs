@@ -85,6 +85,10 @@ impl<'a> Crew<'a> for Group<'a> {
         self.lead.as_ref().map(|lead| lead.ordinal)
     }
 
+    fn may_lead(&self, member: &Member<'a>) -> bool {
+        !self.is_outside(member)
+    }
+
     fn lead_by(&self, member: &Member<'a>) -> Step {
         let Some((lead, id)) = self.lead.as_ref().zip(member.id()) else {
             return Step::default();

@@ -343,6 +343,7 @@ pub fn sound_member() -> MemberStatus {
         ready: true,
         insecure: true,
         problems: Vec::new(),
+        lacking_share: None,
         restart_blockers: Vec::new(),
         summary: Vec::new(),
         groups: Vec::new(),

@@ -106,7 +106,7 @@ impl Counters<'_, '_> {
             });
             for ((side, count), before) in sides.iter_mut().zip(counts).zip(before) {
                 let count = count.since(before);
-                if is_new || self.is_led_by_new {
+                if is_new {
                     side.new = side.new.and(count);
                 } else {
                     side.others = side.others.and(count);
@@ -131,7 +131,10 @@ impl Counters<'_, '_> {
 
     /// What they miss of an objective, in words, and whether the others miss as much.
     fn fault(&self, objective: &Objective, sides: Sides) -> Option<(String, bool)> {
-        let Sides { new, others } = sides;
+        let (new, others) = match self.is_led_by_new {
+            true => (sides.new.and(sides.others), Count::default()),
+            false => (sides.new, sides.others),
+        };
         let slo = self.crews.first().map(|crew| &crew.view().pool.slo);
         let least = slo.map_or(0, |slo| slo.min_failures.unsigned_abs());
         let share = |count: Count, of: u64| u128::from(count.missed) * u128::from(of);

@@ -60,6 +60,11 @@ pub trait Crew<'a> {
         None
     }
 
+    /// Whether this member is among those of whom one leads.
+    fn may_lead(&self, _: &Member<'a>) -> bool {
+        false
+    }
+
     /// Asks the one that leads to give way to this member.
     fn lead_by(&self, _: &Member<'a>) -> Step {
         Step::default()

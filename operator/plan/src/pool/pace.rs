@@ -8,12 +8,13 @@ use std::time::Duration;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::{Progress, Rollback, RolloutPhase, RolloutStep};
 
-use super::analysis::{Counters, Span, Verdict};
+use super::analysis::{Analysis, Counters, Span, Verdict};
 use super::course::{Course, Word};
 use super::crew::Crew;
 use super::predicates::spares_clients;
 use super::rollout;
 use super::runs::choose;
+use super::steer;
 use super::step::{Reason, Step};
 use super::view::View;
 use crate::Argo;
@@ -21,7 +22,7 @@ use crate::Argo;
 /// So long a member may be away that was there with the new revision already: a node restarts in less.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// So long it may take until a member with the new revision leads, or shows what it has counted.
+/// So long it may take until a member with the new revision leads, has its share, or shows what it has counted.
 const PREPARATION: Duration = Duration::from_secs(60);
 
 /// What is to happen before more members get the newest revision, if anything is.
@@ -215,7 +216,7 @@ impl<'p, 'a> Pace<'p, 'a> {
                 let words = "no member with the new revision came to lead".to_owned();
                 return self.ask(old, words);
             }
-            let asked = self.crews.iter().map(|crew| steer(*crew));
+            let asked = self.crews.iter().map(|crew| steer::leadership(*crew));
             let asked = asked.fold(Step::default(), Step::and);
             return asked.and(Step::waits(Reason::ANALYSING, words));
         }
@@ -227,28 +228,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         };
         let analysis = choose(self.view.argo, counters);
         if !analysis.has_begun(old) {
-            let turn = self.turn(old, RolloutPhase::Analysing, String::new());
-            return match analysis.begin(turn) {
-                Some(begun) => {
-                    let judge = analysis.judge_is(&begun);
-                    let told = judge.map(|judge| {
-                        let words = format!("the new revision is judged by {judge}");
-                        Step::told(Reason::ANALYSING, words)
-                    });
-                    let words = "what the members answer is counted from now on";
-                    Step::notes(begun)
-                        .and(told.unwrap_or_default())
-                        .and(Step::waits(Reason::ANALYSING, words))
-                }
-                None if is_late => {
-                    let words = "members with the new revision do not show what they have counted";
-                    self.ask(old, words.to_owned())
-                }
-                None => Step::waits(
-                    Reason::ANALYSING,
-                    "members are asked what they have counted",
-                ),
-            };
+            return self.begin_analysis(old, &*analysis, is_late);
         }
         let span = Span {
             wanted,
@@ -267,7 +247,7 @@ impl<'p, 'a> Pace<'p, 'a> {
                     ..Step::waits(Reason::ANALYSING, words)
                 }
             }
-            Some(Verdict::Keeps) if !old.leads && self.has_leader() => self.look_at(old, true),
+            Some(Verdict::Keeps) if !old.leads && self.could_lead() => self.look_at(old, true),
             Some(Verdict::Keeps) if !self.has_reached(step) => {
                 let turn = self.turn(old, RolloutPhase::Updating, String::new());
                 let words = "the members that have the new revision do well: the others of this step get it";
@@ -276,6 +256,39 @@ impl<'p, 'a> Pace<'p, 'a> {
             Some(Verdict::Keeps) => self.end(old, step),
             Some(Verdict::Breaks(why)) => self.give_up(old, why),
             Some(Verdict::Unclear(why)) => self.ask(old, why),
+        }
+    }
+
+    /// When the new revision has its share of the work, and it is known what members had counted before.
+    fn begin_analysis(&self, old: &Progress, analysis: &dyn Analysis, is_late: bool) -> Step {
+        if let Some((lacks, asked)) = self.crews.iter().find_map(|crew| steer::share(*crew)) {
+            let words = format!("the new revision does not have its share of the work ({lacks})");
+            return match is_late {
+                true => self.ask(old, words),
+                false => asked.and(Step::waits(Reason::ANALYSING, words)),
+            };
+        }
+        let turn = self.turn(old, RolloutPhase::Analysing, String::new());
+        match analysis.begin(turn) {
+            Some(begun) => {
+                let judge = analysis.judge_is(&begun);
+                let told = judge.map(|judge| {
+                    let words = format!("the new revision is judged by {judge}");
+                    Step::told(Reason::ANALYSING, words)
+                });
+                let words = "what the members answer is counted from now on";
+                Step::notes(begun)
+                    .and(told.unwrap_or_default())
+                    .and(Step::waits(Reason::ANALYSING, words))
+            }
+            None if is_late => {
+                let words = "members with the new revision do not show what they have counted";
+                self.ask(old, words.to_owned())
+            }
+            None => Step::waits(
+                Reason::ANALYSING,
+                "members are asked what they have counted",
+            ),
         }
     }
 
@@ -377,8 +390,8 @@ impl<'p, 'a> Pace<'p, 'a> {
         self.view.old.is_some_and(|old| old.stable.is_some())
     }
 
-    fn has_leader(&self) -> bool {
-        self.crews.iter().any(|crew| crew.leader().is_some())
+    fn could_lead(&self) -> bool {
+        self.crews.iter().any(|crew| steer::could_lead(*crew))
     }
 
     fn is_led_by_new(&self) -> bool {
@@ -387,14 +400,4 @@ impl<'p, 'a> Pace<'p, 'a> {
             leader.is_some_and(|leader| view.is_at_update(&view.member(leader)))
         })
     }
-}
-
-/// Asks the leader to give way to a member with the new revision.
-fn steer<'a>(crew: &dyn Crew<'a>) -> Step {
-    let view = crew.view();
-    let members = view.members.values().rev();
-    let mut new = members.filter(|member| view.is_at_update(member) && crew.is_healthy(member));
-    new.next()
-        .map(|member| crew.lead_by(member))
-        .unwrap_or_default()
 }

@@ -240,6 +240,9 @@ pub fn other_version(view: &View<'_>, member: &Member<'_>) -> Option<String> {
 }
 
 fn highest_outdated(view: &View<'_>) -> Option<i32> {
+    if planted!(KeepsTheRejected) && view.is_taken_back() {
+        return None;
+    }
     let replicas = view.replicas()?;
     let outdated = |ordinal: &i32| {
         let member = view.member(*ordinal);

@@ -48,10 +48,7 @@ impl Runs<'_, '_> {
         let revisions = crews
             .iter()
             .filter_map(|crew| crew.view().update_revision());
-        let revisions: Vec<_> = match self.counters.is_led_by_new {
-            true => Vec::new(),
-            false => revisions.collect(),
-        };
+        let revisions: Vec<_> = revisions.collect();
         let seconds = span.wanted.as_secs();
         let bounds = Bounds {
             seconds,
@@ -60,6 +57,10 @@ impl Runs<'_, '_> {
             least_answered: LEAST_ANSWERED,
         };
         let look = Look::at(&pool.owner, sets, &revisions, bounds);
+        let look = match self.counters.is_led_by_new {
+            true => look.while_they_lead(),
+            false => look,
+        };
         let metrics = look.metrics(&self.counters.course.objectives, self.prometheus);
         let mut metadata = ObjectMeta {
             name: Some(name.to_owned()),

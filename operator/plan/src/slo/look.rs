@@ -11,13 +11,18 @@ use crate::common::owner::Owner;
 /// So often it is looked whether it is evident already that a revision does not do.
 const LOOKS: u64 = 10;
 
+/// So many seconds later is looked: a run may be made before its time begins, which is written in whole seconds, and its last look must
+/// come after the end.
+const LATER: u64 = 3;
+
 /// The metric of a run that says whether there were enough requests.
 const ANSWERED: &str = "answered";
 
 /// Whom to look at, and how.
 pub(crate) struct Look {
+    all: Whose,
     new: Whose,
-    /// Whom they are held against, if anybody.
+    /// Whom they are held against; where there is nobody, all are judged.
     others: Option<Whose>,
     bounds: Bounds,
 }
@@ -35,7 +40,7 @@ pub(crate) struct Bounds {
 }
 
 impl Look {
-    /// At members of these StatefulSets with these revisions, held against the others; at all of them without any.
+    /// At members of these StatefulSets with these revisions, held against the others.
     pub fn at<'s>(
         owner: &Owner,
         sets: impl Iterator<Item = &'s str>,
@@ -43,11 +48,19 @@ impl Look {
         bounds: Bounds,
     ) -> Self {
         let all = Whose::of(owner, sets);
-        let of_revisions = |sign| (!revisions.is_empty()).then(|| all.at(sign, revisions));
         Self {
-            others: of_revisions("!~"),
-            new: of_revisions("=~").unwrap_or(all),
+            others: Some(all.at("!~", revisions)),
+            new: all.at("=~", revisions),
+            all,
             bounds,
+        }
+    }
+
+    /// What the others answer depends on them too.
+    pub fn while_they_lead(self) -> Self {
+        Self {
+            others: None,
+            ..self
         }
     }
 
@@ -58,7 +71,7 @@ impl Look {
         let of_objectives = objectives.iter().map(|objective| {
             json!({
                 "name": objective.name(),
-                "initialDelay": format!("{interval}s"),
+                "initialDelay": format!("{}s", interval + LATER),
                 "interval": format!("{interval}s"),
                 "count": self.bounds.seconds.div_ceil(interval),
                 // Until the end nothing is told but what is evident. Who is no worse than the others may be none of the faults.
@@ -70,7 +83,7 @@ impl Look {
         let least = self.bounds.least_answered;
         let enough = json!({
             "name": ANSWERED,
-            "initialDelay": format!("{}s", self.bounds.seconds),
+            "initialDelay": format!("{}s", self.bounds.seconds + LATER),
             "successCondition": format!("result[0] >= {least}"),
             "failureCondition": "false",
             "provider": { "prometheus": { "address": prometheus, "query": answered } },
@@ -90,7 +103,7 @@ impl Look {
                 format!("sum(increase({requests}{range}))"),
             )
         };
-        let (missed, all) = of(&self.new);
+        let (missed, all) = of(self.others.as_ref().map_or(&self.all, |_| &self.new));
         let tolerable = self.others.as_ref().map(of).map_or_else(
             || may_fail.clone(),
             |(missed, all)| {
@@ -175,6 +188,7 @@ mod tests {
     fn prometheus_finds_who_fails_more_than_may_and_more_than_the_others() {
         let all = whose();
         let look = Look {
+            all: all.clone(),
             new: all.at("=~", &["b"]),
             others: Some(all.at("!~", &["b"])),
             bounds: BOUNDS,

@@ -198,6 +198,7 @@ async fn govern(
     let shares = Shares {
         group: group.clone(),
         wants: government.wants.clone(),
+        gives_way: Arc::clone(&government.gives_way),
         standing: government.standing.clone(),
     };
     faces.serve(Face {

@@ -5,7 +5,7 @@ use quorate_group::GroupVitals;
 use quorate_node::about::About;
 use quorate_node::health::Vitals;
 use quorate_wire::cache::CacheMemberStatus;
-use quorate_wire::{MemberStatus, RestartBlocker, SummaryPair};
+use quorate_wire::{LackingShare, MemberStatus, RestartBlocker, SummaryPair};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -68,6 +68,7 @@ impl Vitals for MemberVitals {
                 own.layout = Some(told(&seat.standing.borrow().map));
                 let mut status = seat.group.status();
                 status.restart_blockers.extend(seat.blocker());
+                status.lacking_share = seat.lacking_share();
                 status
             }
             None => self.about.status(self.incarnation.clone(), ready),
@@ -105,6 +106,27 @@ impl Seated {
             Role::Idle => "Idle".to_owned(),
             Role::Primary { shard, .. } => format!("Primary of {shard}"),
             Role::Replica { shard, .. } => format!("Replica of {shard}"),
+        }
+    }
+
+    /// Clients ask primaries. What one refuses that has just taken over tells nothing of its revision.
+    fn lacking_share(&self) -> Option<LackingShare> {
+        let standing = self.standing.borrow();
+        match standing.role {
+            Role::Replica { shard, .. } => {
+                let primary = standing.map.shard(shard)?.primary.as_ref();
+                Some(LackingShare {
+                    message: format!("it is not the primary of shard {shard}"),
+                    held_by: primary.map(|id| id.name.to_string()),
+                })
+            }
+            Role::Primary { shard, .. } if !standing.serves || standing.is_alone => {
+                Some(LackingShare {
+                    message: format!("it is still taking over shard {shard}"),
+                    held_by: None,
+                })
+            }
+            Role::Primary { .. } | Role::Idle => None,
         }
     }
 

@@ -4,7 +4,9 @@ use quorate_group::GroupVitals;
 use quorate_node::about::About;
 use quorate_node::health::Vitals;
 use quorate_wire::commit_log::{CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD};
-use quorate_wire::{MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair};
+use quorate_wire::{
+    LackingShare, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -44,6 +46,7 @@ impl Vitals for MemberVitals {
         status.problems.extend(offline(&report.faults));
         status.problems.extend(unread(&report));
         status.restart_blockers.extend(blocker(report.needed_by));
+        status.lacking_share = lacking_share(report.displaced_in);
         status.summary = vec![
             SummaryPair::moving("topics", own.topics),
             SummaryPair::moving("partitions", own.partitions),
@@ -89,6 +92,14 @@ fn blocker(needed_by: usize) -> Option<RestartBlocker> {
             "{needed_by} partitions could take no records without it: too few others have all of theirs yet"
         ),
         is_needed: true,
+    })
+}
+
+/// The controller gives them back by itself.
+fn lacking_share(displaced_in: usize) -> Option<LackingShare> {
+    (displaced_in > 0).then(|| LackingShare {
+        message: format!("others lead {displaced_in} partitions whose preferred leader it is"),
+        held_by: None,
     })
 }
 

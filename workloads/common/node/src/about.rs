@@ -41,6 +41,7 @@ impl About {
             ready,
             insecure: self.tls.is_none(),
             problems: self.tls.iter().filter_map(|tls| tls.problem()).collect(),
+            lacking_share: None,
             restart_blockers: vec![],
             summary: vec![],
             groups: vec![],

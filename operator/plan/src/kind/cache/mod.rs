@@ -13,8 +13,8 @@ mod validate;
 
 use jiff::Timestamp;
 use quorate_api::{Cache, CacheMode, CacheStatus, Status};
-use quorate_wire::GroupRequest;
 use quorate_wire::cache::ShareOut;
+use quorate_wire::{GiveWay, GroupRequest};
 use serde_json::Value;
 
 use crate::group::{self, Voters};
@@ -27,9 +27,9 @@ use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
 pub use validate::{ValidCache, unchangeable, validate};
 
 /// What is asked of its group, and of the cluster itself.
-const REQUESTS: [&str; 8] = {
+const REQUESTS: [&str; 9] = {
     let [a, b, c, d, e, f, g] = GroupRequest::NAMES;
-    [a, b, c, d, e, f, g, ShareOut::NAME]
+    [a, b, c, d, e, f, g, ShareOut::NAME, GiveWay::NAME]
 };
 
 /// There is little to read at a start: keys are on no disk.

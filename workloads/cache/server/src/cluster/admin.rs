@@ -1,4 +1,4 @@
-//! What the operator changes beside the group itself: how many shards there shall be.
+//! What the operator changes beside the group itself: how many shards there shall be, and who is a primary.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,13 +12,14 @@ use quorate_group::{GroupAccess, GroupHandle, problems};
 use quorate_node::http::body;
 use quorate_node::http::problem::{Refusal, bad_request, busy, no_such_method};
 use quorate_wire::cache::{CacheLayout, ShareOut};
-use quorate_wire::{GroupStatus, Role};
-use tokio::sync::{mpsc, watch};
+use quorate_wire::{GiveWay, GroupStatus, Role};
+use tokio::sync::{Notify, mpsc, watch};
 
 use super::Standing;
 
 /// No such body comes near this.
 const MAX_BODY_BYTES: usize = 4096;
+const LIMIT_NAME: &str = "the size of such a body";
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Where what is wanted goes.
@@ -27,16 +28,19 @@ pub struct Shares {
     pub group: GroupHandle,
     /// To the controller.
     pub wants: mpsc::Sender<Layout>,
+    /// To the data thread.
+    pub gives_way: Arc<Notify>,
     /// What the member knows of the map.
     pub standing: watch::Receiver<Standing>,
 }
 
 impl Shares {
-    /// A route of the admin listener.
+    /// Routes of the admin listener.
     pub fn routes(self) -> Router {
         let method = |method: Method| async move { no_such_method(method.as_str()) };
         Router::new()
             .route("/admin/layout", post(share_out).fallback(method))
+            .route("/admin/give-way", post(give_way).fallback(method))
             .with_state(Arc::new(self))
     }
 
@@ -50,8 +54,7 @@ async fn share_out(
     State(shares): State<Arc<Shares>>,
     request: Request,
 ) -> Result<Json<CacheLayout>, Refusal> {
-    let limit_name = "the size of such a body";
-    let wanted: ShareOut = body::json(request, PATIENCE, MAX_BODY_BYTES, limit_name).await?;
+    let wanted: ShareOut = body::json(request, PATIENCE, MAX_BODY_BYTES, LIMIT_NAME).await?;
     if wanted.shards == 0 {
         return Err(bad_request("shards", "There must be one."));
     }
@@ -66,6 +69,15 @@ async fn share_out(
     let sent = shares.wants.try_send(layout);
     sent.map_err(|_| busy("an earlier layout is being decided on"))?;
     Ok(Json(told(&shares.standing.borrow().map)))
+}
+
+async fn give_way(
+    State(shares): State<Arc<Shares>>,
+    request: Request,
+) -> Result<Json<GiveWay>, Refusal> {
+    let asked = body::json(request, PATIENCE, MAX_BODY_BYTES, LIMIT_NAME).await?;
+    shares.gives_way.notify_one();
+    Ok(Json(asked))
 }
 
 /// A map as the operator reads it.

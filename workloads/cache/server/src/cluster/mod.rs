@@ -23,7 +23,7 @@ use quorate_node::tls::Tls;
 use quorate_raft::Contact as Peer;
 use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 
 pub use admin::{Shares, told};
 pub use clock::Clock;
@@ -54,6 +54,7 @@ pub struct Place {
     pub listener: TcpListener,
     pub asks: mpsc::Sender<(Id, quorate_cache_core::cluster::Ask)>,
     pub tells: mpsc::Receiver<(Name, Message)>,
+    pub gives_way: Arc<Notify>,
     pub standing: watch::Sender<Standing>,
 }
 
@@ -66,6 +67,8 @@ pub struct Government {
     pub votes: bool,
     /// Where the operator's wishes go.
     pub wants: mpsc::Sender<Layout>,
+    /// Told when the operator wants another primary in its place.
+    pub gives_way: Arc<Notify>,
     /// Locked as long as the group lives.
     _data: data::Data,
 }
@@ -119,6 +122,7 @@ pub async fn start(
         tokio::spawn(controller::run(id, settings, clock, group, status, ends));
     }
     let (standing, seen) = watch::channel(Standing::default());
+    let gives_way = Arc::new(Notify::new());
     // Clients know no names that only the members' hosts file has.
     let address = resolver.in_hosts_file(host);
     let place = Place {
@@ -145,6 +149,7 @@ pub async fn start(
         listener,
         asks,
         tells,
+        gives_way: Arc::clone(&gives_way),
         standing,
     };
     let government = Government {
@@ -153,6 +158,7 @@ pub async fn start(
         standing: seen,
         votes,
         wants,
+        gives_way,
         _data: data,
     };
     Ok((place, government))

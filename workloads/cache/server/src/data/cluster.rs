@@ -34,6 +34,7 @@ pub fn take(shard: &Shared, place: Place, tls: Option<Arc<Tls>>) -> watch::Recei
         listener,
         asks,
         mut tells,
+        gives_way,
         standing,
     } = place;
     let (lost, mut was_lost) = mpsc::unbounded_channel();
@@ -62,6 +63,9 @@ pub fn take(shard: &Shared, place: Place, tls: Option<Arc<Tls>>) -> watch::Recei
                 }
                 Some(name) = was_lost.recv() => {
                     with(&shard, |seat, engine| seat.step(Input::Lost(name), engine, now()));
+                }
+                () = gives_way.notified() => {
+                    with(&shard, |seat, engine| seat.step(Input::GiveWay, engine, now()));
                 }
                 () = tokio::time::sleep(rest.max(Duration::from_millis(1))) => {
                     with(&shard, |seat, engine| seat.step(Input::Tick, engine, now()));

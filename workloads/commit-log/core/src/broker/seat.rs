@@ -143,6 +143,12 @@ impl Broker {
         self.count(|keepers, _| keepers.lags(own))
     }
 
+    /// How many partitions others lead that this broker keeps first, and is to lead again.
+    pub fn displaced_in(&self) -> usize {
+        let own = self.settings.broker;
+        self.count(|keepers, _| keepers.replicas.first() == Some(&own) && keepers.leader != own)
+    }
+
     fn count(&self, is_meant: impl Fn(&Keepers, usize) -> bool) -> usize {
         let topics = self.seat.state.topics.values();
         let counted = topics.map(|topic| {

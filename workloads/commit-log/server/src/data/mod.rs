@@ -85,6 +85,8 @@ pub struct Report {
     pub needed_by: usize,
     /// Partitions of which records are missing here.
     pub lags_in: usize,
+    /// Partitions that it is to lead again.
+    pub displaced_in: usize,
     /// Who keeps something.
     pub size: CommitLogSize,
     /// Whether another process has taken its number.

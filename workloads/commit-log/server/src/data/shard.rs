@@ -225,6 +225,7 @@ impl Shard {
             is_estranged: self.broker.is_estranged(),
             needed_by: self.broker.needed_by(),
             lags_in: self.broker.lags_in(),
+            displaced_in: self.broker.displaced_in(),
             size,
             is_replaced: self.broker.is_replaced(),
             unread,

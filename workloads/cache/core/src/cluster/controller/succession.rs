@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Controller, Effect, Heard, Reign, tell};
 use crate::cluster::bus::{Position, Tell};
-use crate::cluster::map::{Command, Id, Map, Shard};
+use crate::cluster::map::{Command, Id, Map, Shard, ordinal};
 use crate::planted::planted;
 
 /// What is known of primaries and their leases under this reign.
@@ -134,10 +134,10 @@ impl Controller {
             .filter(|(position, _)| position.is_some() || planted!(PromotesAnybody))
             .collect();
         let complete = told.len() == others.count() || now >= since + self.settings.renew_every;
-        // Of those that are equally far one that shall hold the shard for longer.
-        let best = told
-            .into_iter()
-            .max_by_key(|(position, id)| (*position, map.layout.keeps(&id.name)));
+        // Of those that are equally far one that shall hold the shard for longer, and then the highest, which upgrades reach first.
+        let best = told.into_iter().max_by_key(|(position, id)| {
+            (*position, map.layout.keeps(&id.name), ordinal(&id.name))
+        });
         let best = best.map(|(_, id)| id.clone());
         // Who gave the shard up for nothing has it again.
         let gave_up = place.primary.clone().filter(|id| {

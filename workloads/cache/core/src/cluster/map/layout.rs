@@ -38,7 +38,7 @@ impl Layout {
 }
 
 /// The number at the end of a pod's name.
-fn ordinal(name: &Name) -> Option<u32> {
+pub(in crate::cluster) fn ordinal(name: &Name) -> Option<u32> {
     name.rsplit_once('-')?.1.parse().ok()
 }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 pub use apply::Command;
 pub use layout::Layout;
+pub(super) use layout::ordinal;
 pub use machine::{Machine, read_map};
 
 use super::wire::wire;

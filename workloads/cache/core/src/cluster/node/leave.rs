@@ -1,6 +1,6 @@
 //! Ending without anybody's loss: a primary waits until its replicas have everything, and gives its epoch up, so that
-//! another is appointed at once; a replica says that nobody need wait for it. A primary that shall hold its shard no more
-//! does the same, and lives on.
+//! another is appointed at once; a replica says that nobody need wait for it. A primary that shall hold its shard no more,
+//! or is asked to give way, does the same, and lives on.
 //!
 //! An epoch that was given up is never taken back: another may have been appointed in the same moment, and leases that were
 //! granted before may still be on their way. Where nobody else can take the shard its primary gets a new epoch.
@@ -71,9 +71,11 @@ impl Node {
     }
 
     fn give_way(&mut self, now: Duration, shard: u32, epoch: u64, out: &mut Vec<Effect>) {
+        let has_heir = self.place().is_some_and(|place| place.in_sync.len() > 1);
+        let shall = has_heir && now < self.yields_until || self.is_relieved();
         match self.leaving {
-            Leaving::Not if self.is_relieved() => self.leaving.begin(now),
-            Leaving::Begun(_) if !self.is_relieved() => self.leaving = Leaving::Not,
+            Leaving::Not if shall => self.leaving.begin(now),
+            Leaving::Begun(_) if !shall => self.leaving = Leaving::Not,
             _ => {}
         }
         if let Some(since) = self.leaving.since() {

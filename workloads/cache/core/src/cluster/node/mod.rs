@@ -48,6 +48,8 @@ pub enum Input {
     Lost(Name),
     /// The process shall end: what it has to do is handed over first.
     Leave,
+    /// If it is a primary, a replica shall be that in its place.
+    GiveWay,
 }
 
 /// What a node wants done.
@@ -141,6 +143,8 @@ pub struct Node {
     giver: Option<Giver>,
     taker: Taker,
     leaving: Leaving,
+    /// Until when it tries to give way, as it was asked to: it takes no writes meanwhile.
+    yields_until: Duration,
     /// The process is to end.
     ends: bool,
 }
@@ -159,6 +163,7 @@ impl Node {
             giver: None,
             taker: Taker::default(),
             leaving: Leaving::default(),
+            yields_until: Duration::ZERO,
             ends: false,
             id,
             contact,
@@ -180,6 +185,7 @@ impl Node {
                 Some(primary) => primary.lost(&name),
                 None => self.replica.lost(&name),
             },
+            Input::GiveWay => self.yields_until = now + self.settings.renew_every,
             Input::Leave if self.ends => {}
             Input::Leave => {
                 self.ends = true;

@@ -92,6 +92,7 @@ impl Node {
         self.role = role;
         let led = stays && self.primary.is_some();
         self.lease = None;
+        self.yields_until = Duration::ZERO;
         if !self.ends {
             self.leaving = Leaving::Not;
         }

@@ -93,7 +93,11 @@ fn what_a_run_says_is_done() {
     good.write_status();
     assert_ne!(good.progress()["analysisRun"], before);
     let run = serde_json::to_string(&good.decide().analysis).unwrap();
-    assert!(!run.contains("revision=~"), "everybody is judged: {run}");
+    let of_everybody = r#"status=\"5xx\"}"#;
+    assert!(
+        run.contains(of_everybody) && !run.contains("revision!~"),
+        "{run}"
+    );
 }
 
 #[test]

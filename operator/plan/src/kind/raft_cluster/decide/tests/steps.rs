@@ -1,6 +1,7 @@
 //! A new revision stops on its way, and goes back where it does not do.
 
 use jiff::{SignedDuration, Timestamp};
+use quorate_wire::LackingShare;
 use serde_json::{Value, json};
 
 use super::situation::Situation;
@@ -332,4 +333,52 @@ fn a_budget_that_burns_keeps_no_revision_from_being_analysed() {
     // It is not what burns: the step goes on where it was.
     first.comes_to("Updating");
     assert_eq!(first.progress()["step"], 0);
+}
+
+#[test]
+fn where_many_lead_nothing_is_counted_before_the_new_revision_has_its_share() {
+    let lacking = |held_by: Option<&str>| {
+        let mut first = upgraded(ANALYSED);
+        first.comes_to("Analysing");
+        first.answer([(5000, 0); 3]);
+        let answer = first.observed.members.get_mut("demo-rcl-2").unwrap();
+        answer.status.as_mut().unwrap().lacking_share = Some(LackingShare {
+            message: "it leads nothing".into(),
+            held_by: held_by.map(str::to_owned),
+        });
+        first
+    };
+    for (held_by, step) in [
+        (
+            Some("demo-rcl-1"),
+            "replicas 3 partition 2, GiveWay by demo-rcl-1",
+        ),
+        (None, "replicas 3 partition 2"),
+    ] {
+        let mut first = lacking(held_by);
+        assert_eq!(first.step(), step);
+        first.write_status();
+        assert!(first.progress()["counted"].is_null());
+        first.pass(130);
+        first.comes_to("Paused");
+        let words = first.words("Progressing");
+        assert!(words.contains("demo-rcl-2: it leads nothing"), "{words}");
+    }
+    // Two with the new revision do not take it from each other.
+    let mut both = lacking(Some("demo-rcl-1"));
+    both.outdate([0]);
+    both.write_status();
+    assert!(both.progress()["counted"].is_array());
+}
+
+#[test]
+fn what_the_others_answer_does_not_make_up_for_a_leader_that_nobody_asked() {
+    let mut first = upgraded(ANALYSED);
+    first.lead(2);
+    first.comes_to("Analysing");
+    first.answer([(5000, 0); 3]);
+    first.write_status();
+    first.answer([(6000, 0), (6000, 0), (5010, 0)]);
+    first.pass(70);
+    assert_eq!(first.phase(), "Paused");
 }
