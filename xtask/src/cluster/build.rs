@@ -19,7 +19,7 @@ struct Module {
     binaries: &'static [(&'static str, &'static str)],
 }
 
-const MODULES: [Module; 6] = [
+const MODULES: [Module; 7] = [
     Module {
         name: "pause",
         binaries: &[("pause", ".")],
@@ -60,7 +60,22 @@ const MODULES: [Module; 6] = [
             "github.com/chaos-mesh/chaos-mesh/cmd/chaos-controller-manager",
         )],
     },
+    Module {
+        name: "argo-rollouts",
+        binaries: &[(
+            "rollouts-controller",
+            "github.com/argoproj/argo-rollouts/cmd/rollouts-controller",
+        )],
+    },
 ];
+
+/// The folder with the sources of `required`, in the version that one of our modules pins.
+pub fn sources(root: &Path, ours: &str, required: &str) -> Result<String> {
+    let ours = root.join("xtask/modules").join(ours).display().to_string();
+    let module = tool::run("go", &["-C", &ours, "mod", "download", "-json", required])?;
+    let module: serde_json::Value = serde_json::from_str(&module)?;
+    Ok(module["Dir"].as_str().context("its folder")?.to_owned())
+}
 
 /// The built binaries.
 #[derive(Debug)]

@@ -4,10 +4,9 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use serde_json::Value;
 
 use super::addresses::Node;
-use super::build::Binaries;
+use super::build::{Binaries, sources};
 use super::node::{self, PAUSE};
 use super::place::{Place, write};
 use super::{Kubectl, process};
@@ -38,14 +37,7 @@ pub fn install(root: &Path, place: &Place) -> Result<()> {
         node::load(place, node, &archive)?;
     }
 
-    // Of the version that the module pins.
-    let module = root.join("xtask/modules/chaos-mesh").display().to_string();
-    let module = tool::run("go", &["-C", &module, "mod", "download", "-json", MODULE])?;
-    let module: Value = serde_json::from_str(&module)?;
-    let chart = format!(
-        "{}/helm/chaos-mesh",
-        module["Dir"].as_str().context("its folder")?
-    );
+    let chart = format!("{}/helm/chaos-mesh", sources(root, NAMESPACE, MODULE)?);
     let kubeconfig = place.kubeconfig("admin").display().to_string();
     let pause = format!("controllerManager.podChaos.podFailure.pauseImage={PAUSE}");
     let values = [

@@ -1,6 +1,7 @@
 //! `cargo xtask cluster`: a real Kubernetes of three nodes in three zones on this machine, from packages alone.
 
 mod addresses;
+mod argo_rollouts;
 mod build;
 mod certificates;
 mod cgroups;
@@ -63,6 +64,11 @@ pub enum Cluster {
         after_help = "Example:\n  cargo xtask cluster chaos-mesh\n  kubectl apply --dry-run=server --recursive -f chaos-mesh"
     )]
     ChaosMesh,
+    /// Installs Argo Rollouts, which judges upgrades for an operator that knows a Prometheus.
+    #[command(
+        after_help = "Example:\n  cargo xtask cluster argo-rollouts\n  kubectl get analysisruns --all-namespaces"
+    )]
+    ArgoRollouts(argo_rollouts::Options),
     /// The volume provisioner; `up` starts it.
     #[command(hide = true)]
     Provision(volumes::Provision),
@@ -100,6 +106,9 @@ impl Cluster {
             Self::Kill(of) => kill(&place, of.node),
             Self::Restore(of) => restore(root, &place, of.node),
             Self::ChaosMesh => running(&place).and_then(|()| chaos_mesh::install(root, &place)),
+            Self::ArgoRollouts(options) => {
+                running(&place).and_then(|()| argo_rollouts::install(root, &place, options))
+            }
             Self::Status | Self::Build | Self::Provision(_) => Ok(()),
         }
     }

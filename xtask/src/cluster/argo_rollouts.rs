@@ -1,0 +1,57 @@
+//! Argo Rollouts on the cluster: its definitions, and its controller beside those of Kubernetes.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+
+use super::build::{Binaries, sources};
+use super::place::Place;
+use super::{Kubectl, process};
+use crate::say::say;
+
+const NAME: &str = "argo-rollouts";
+const MODULE: &str = "github.com/argoproj/argo-rollouts";
+
+/// What its controller is told.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// It runs only what is labelled with this; tell the operator the same.
+    #[arg(long, default_value = "")]
+    instance_id: String,
+}
+
+/// Installs it, and waits until it runs analyses.
+pub fn install(root: &Path, place: &Place, options: &Options) -> Result<()> {
+    let binaries = Binaries::found(root, place)?
+        .context("it is not built: `cargo xtask cluster build` does so")?;
+    let definitions = format!("{}/manifests/crds", sources(root, NAME, MODULE)?);
+    let kubectl = Kubectl::new(place, &binaries)?;
+    for kind in [
+        "analysis-run",
+        "analysis-template",
+        "cluster-analysis-template",
+    ] {
+        kubectl.run(&["create", "-f", &format!("{definitions}/{kind}-crd.yaml")])?;
+    }
+    let arguments = [
+        format!("--kubeconfig={}", kubectl.kubeconfig),
+        format!("--instance-id={}", options.instance_id),
+        "--controllers=analysis".into(),
+        "--leader-elect=false".into(),
+        // Any that are free: its own are 8080 and 8090 on every address of this machine.
+        "--healthzPort=0".into(),
+        "--metricsPort=0".into(),
+    ];
+    process::start(
+        place,
+        NAME,
+        &binaries.path("rollouts-controller")?,
+        &arguments,
+    )?;
+    let log = place.log(NAME);
+    let what = format!("the controller of Argo Rollouts (see {})", log.display());
+    process::wait(&what, 60, || {
+        Ok(std::fs::read_to_string(&log)?.contains("analysis workers"))
+    })?;
+    say("Argo Rollouts runs analyses")
+}
