@@ -8,9 +8,17 @@ use cargo_metadata::Metadata;
 
 use crate::tool;
 
-/// What tests ask for: a version to upgrade to, one that does not sync, one that ends at once, two that serve badly, and one that
-/// takes more and more memory.
-const VARIANTS: [&str; 6] = ["next", "unsynced", "broken", "errs", "slow", "leaks"];
+/// What tests ask for: a version to upgrade to, one that does not sync, one that ends at once, one that never serves, two that
+/// serve badly, and one that takes more and more memory.
+const VARIANTS: [&str; 7] = [
+    "next",
+    "unsynced",
+    "broken",
+    "never-ready",
+    "errs",
+    "slow",
+    "leaks",
+];
 
 /// How the examples are called after the binaries that they stand for.
 const SUFFIX: &str = "-variant";

@@ -11,6 +11,7 @@ mod observed;
 mod paste;
 mod raft_cluster;
 mod rate_limiter;
+mod rollouts;
 mod shell;
 mod turn;
 

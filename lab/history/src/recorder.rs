@@ -1,6 +1,6 @@
 //! Collects what many clients did, on one clock.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use crate::{Action, Operation, Outcome};
@@ -47,26 +47,17 @@ impl Recorder {
             outcome,
             member,
         };
-        self.operations
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner())
-            .push(operation);
+        self.locked().push(operation);
     }
 
     /// All that was recorded so far.
     pub fn operations(&self) -> Vec<Operation> {
-        self.operations
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner())
-            .clone()
+        self.locked().clone()
     }
 
     /// How many operations with a known, good outcome returned within `[from, to]`, and how many of them were writes.
     pub fn acknowledged(&self, from: u64, to: u64) -> (usize, usize) {
-        let operations = self
-            .operations
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner());
+        let operations = self.locked();
         let within = |o: &&Operation| {
             matches!(o.outcome, Outcome::Done(_)) && (from..=to).contains(&o.returned)
         };
@@ -75,12 +66,17 @@ impl Recorder {
         (acknowledged().count(), writes.count())
     }
 
+    /// How many operations were refused or given up within `[from, to]`.
+    pub fn lost(&self, from: u64, to: u64) -> usize {
+        let is_lost = |o: &&Operation| {
+            !matches!(o.outcome, Outcome::Done(_)) && (from..=to).contains(&o.returned)
+        };
+        self.locked().iter().filter(is_lost).count()
+    }
+
     /// The longest time within `[from, to]` in which no write was acknowledged, in microseconds.
     pub fn longest_without_writes(&self, from: u64, to: u64) -> u64 {
-        let operations = self
-            .operations
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner());
+        let operations = self.locked();
         let mut acknowledged: Vec<u64> = operations
             .iter()
             .filter(|o| o.action != Action::Read && matches!(o.outcome, Outcome::Done(_)))
@@ -95,6 +91,12 @@ impl Recorder {
             last = t;
         }
         longest
+    }
+
+    fn locked(&self) -> MutexGuard<'_, Vec<Operation>> {
+        self.operations
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

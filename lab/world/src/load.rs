@@ -107,20 +107,33 @@ impl Load {
         inject().with_context(|| fault.to_owned())?;
         self.wait_served()
             .with_context(|| format!("after {fault}"))?;
-        let to = self.clients.now();
-        let (acknowledged, _) = self.clients.acknowledged(from, to);
-        let without = Duration::from_micros(self.clients.longest_without_writes(from, to));
-        println!(
-            "{}: {fault}: {:.1} s, {acknowledged} acknowledged, {:.2} s without writes",
-            self.name,
-            (to - from) as f64 / 1e6,
-            without.as_secs_f64()
-        );
+        let without = self.tell(fault, from);
         ensure!(
             expect == Expect::Outage || without < WITHOUT_WRITES_MAX,
             "{fault}: {without:?} without writes"
         );
         Ok(without)
+    }
+
+    /// The clients' time, in microseconds.
+    pub(crate) fn now(&self) -> u64 {
+        self.clients.now()
+    }
+
+    /// Prints what clients saw since then; returns the longest time without writes.
+    pub(crate) fn tell(&self, fault: &str, from: u64) -> Duration {
+        let to = self.now();
+        let (acknowledged, _) = self.clients.acknowledged(from, to);
+        let lost = self.clients.lost(from, to);
+        let lost = lost.map_or_else(String::new, |lost| format!(", {lost} not"));
+        let without = Duration::from_micros(self.clients.longest_without_writes(from, to));
+        println!(
+            "{}: {fault}: {:.1} s, {acknowledged} acknowledged{lost}, {:.2} s without writes",
+            self.name,
+            (to - from) as f64 / 1e6,
+            without.as_secs_f64()
+        );
+        without
     }
 
     /// Ends the run: everything is read once more from every member, and the whole history judged.

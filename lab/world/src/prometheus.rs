@@ -1,6 +1,6 @@
 //! A real Prometheus beside a test. Its rules look back for a minute where they would for an hour.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
@@ -9,10 +9,14 @@ use serde_json::{Value, json};
 /// A minute takes a second.
 const HASTE: u64 = 60;
 
+/// Whom it asks.
+const TARGETS: &str = "targets.json";
+
 /// A running Prometheus. Stopped when dropped.
 pub struct Prometheus {
     process: Child,
     address: String,
+    folder: PathBuf,
 }
 
 impl Prometheus {
@@ -21,11 +25,12 @@ impl Prometheus {
         let configuration = json!({
             "global": { "scrape_interval": "1s", "scrape_timeout": "1s", "evaluation_interval": "1s" },
             "rule_files": ["rules.json"],
-            "scrape_configs": [{ "job_name": "members", "static_configs": targets }],
+            "scrape_configs": [{ "job_name": "members", "file_sd_configs": [{ "files": [TARGETS] }] }],
         });
         let file = folder.join("prometheus.json");
         std::fs::write(&file, configuration.to_string())?;
         std::fs::write(folder.join("rules.json"), hastened(rules).to_string())?;
+        std::fs::write(folder.join(TARGETS), targets.to_string())?;
         let process = Command::new("prometheus")
             .arg("--config.file")
             .arg(file)
@@ -38,7 +43,15 @@ impl Prometheus {
         Ok(Self {
             process,
             address: address.to_owned(),
+            folder: folder.to_owned(),
         })
+    }
+
+    /// Asks these in place of those before, within five seconds.
+    pub fn retarget(&self, targets: &Value) -> Result<()> {
+        let new = self.folder.join("targets.new");
+        std::fs::write(&new, targets.to_string())?;
+        Ok(std::fs::rename(new, self.folder.join(TARGETS))?)
     }
 
     /// What its HTTP API answers.

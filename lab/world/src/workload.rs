@@ -23,6 +23,11 @@ pub trait AtWork: Send + Sync {
     /// How many operations were acknowledged in this time, and how many of them were writes.
     fn acknowledged(&self, from: u64, to: u64) -> (usize, usize);
 
+    /// How many were refused or not answered in this time; nobody knows of clients that try again by themselves.
+    fn lost(&self, _from: u64, _to: u64) -> Option<usize> {
+        None
+    }
+
     /// The longest part of this time in which no write was acknowledged.
     fn longest_without_writes(&self, from: u64, to: u64) -> u64;
 

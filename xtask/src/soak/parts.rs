@@ -155,6 +155,7 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "--test-threads",
                     "1",
+                    "--skip=rollouts::",
                     "--skip",
                     "each_demonstration_holds",
                     "--skip",
@@ -188,6 +189,57 @@ pub const PARTS: &[Part] = &[
                     "--include-ignored",
                     "--nocapture",
                     "each_demonstration_holds",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "rollouts",
+        about: "five bad builds and a good one on processes, three times; a canary of each kind",
+        steps: &[
+            BINARIES,
+            VARIANTS,
+            Cargo(
+                PROCESSES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "each_bad_build_is_taken_back_whenever_the_operator_is_killed",
+                    "a_canary_has_its_share_of_a_cache",
+                    "a_canary_has_its_share_of_a_commit_log",
+                    "a_canary_has_its_share_of_a_rate_limiter",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "analyses",
+        about: "the same builds on Kubernetes, judged by Argo Rollouts and Prometheus",
+        steps: &[
+            BINARIES,
+            VARIANTS,
+            Cargo(
+                KUBERNETES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "argo_rollouts_judges_each_build",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "platform",
+        about: "older charts upgraded, pods failed by Chaos Mesh, a budget that burns",
+        steps: &[
+            BINARIES,
+            VARIANTS,
+            Cargo(
+                KUBERNETES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "charts_experiments_and_budgets_do_what_they_say",
                 ],
             ),
         ],

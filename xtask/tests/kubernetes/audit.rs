@@ -134,7 +134,7 @@ pub fn mutations_by_agent(cluster: &Cluster, word: &str) -> Result<BTreeMap<Stri
     Ok(counts)
 }
 
-/// The operator was denied nothing, and uses all that it may, but for what it may with AnalysisRuns: there are none here.
+/// The operator was denied nothing, and uses all that it may.
 pub fn rights_are_the_least(cluster: &Cluster) -> Result<()> {
     let entries = entries(cluster, OPERATOR)?;
     let of_operator = || {
@@ -152,7 +152,6 @@ pub fn rights_are_the_least(cluster: &Cluster) -> Result<()> {
     let used: BTreeSet<_> = of_operator().map(right).collect();
     let mut rights = granted(&cluster.get(&["clusterrole", NAME])?);
     rights.extend(granted(&cluster.within(SYSTEM).get(&["role", LEASE])?));
-    rights.retain(|(group, ..)| group != "argoproj.io");
     let unused: Vec<_> = rights.difference(&used).collect();
     ensure!(unused.is_empty(), "the operator never used {unused:?}");
     println!("{} rights, all used, none missing", rights.len());

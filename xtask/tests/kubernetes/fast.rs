@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use crate::analyses::argo_rollouts_is_installed;
 use crate::audit::{only_the_operator_writes, rights_are_the_least};
 use crate::cache;
 use crate::charts::charts_hold_what_the_files_hold;
@@ -42,6 +43,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     stage("before an operator works", || {
         together(without_an_operator(&cluster, web.as_ref()))
     })?;
+    stage("Argo Rollouts is installed", argo_rollouts_is_installed)?;
     stage("the operator is installed", || {
         the_operator_is_installed(&cluster, Tier::Fast)
     })?;
@@ -54,7 +56,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         })?;
         prometheus_has_an_operator(&cluster)?;
         stage("the operator is upgraded", || {
-            the_operator_is_upgraded(&cluster)
+            the_operator_is_upgraded(&cluster, "quorate.local/quorate:dev")
         })?;
     }
     let mut tenants: Vec<Box<dyn Tenant>> = vec![Box::new(raft_cluster)];

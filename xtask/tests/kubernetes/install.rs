@@ -4,9 +4,15 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use crate::cluster::{Cluster, foreign, load_image, run};
+use crate::together::stage;
 
 /// Where the operator runs.
 pub const SYSTEM: &str = "quorate-system";
+
+/// Where tests start a Prometheus, when they want one: pods reach it too.
+pub const PROMETHEUS: &str = "198.18.255.1:19090";
+/// The id of the controller that runs its analyses.
+pub const ARGO_INSTANCE: &str = "lab";
 
 const OPERATOR: &str = "quorate";
 const DEFINITIONS: &str = "quorate-crds";
@@ -67,13 +73,25 @@ fn install(cluster: &Cluster, chart: &str, options: &[&str]) -> Result<()> {
     load_image(&[])?;
     let restricted = "pod-security.kubernetes.io/enforce=restricted";
     cluster.kubectl(&["label", "namespace", SYSTEM, restricted])?;
-    helm(cluster, "install", OPERATOR, chart, options)?;
-    it_runs(cluster)
+    stage("helm install, until operators run", || {
+        helm(cluster, "install", OPERATOR, chart, options)?;
+        it_runs(cluster)
+    })
 }
 
 pub fn the_operator_is_installed(cluster: &Cluster, tier: Tier) -> Result<()> {
-    install(cluster, &today(OPERATOR), tier.values())?;
+    let neighbours = neighbours();
+    let options = [tier.values(), &["--set", &neighbours]].concat();
+    install(cluster, &today(OPERATOR), &options)?;
     it_has_what_it_needs(cluster)
+}
+
+/// The values that name them; a cluster that is not ours has none.
+fn neighbours() -> String {
+    match foreign() {
+        None => format!("prometheus=http://{PROMETHEUS},argoInstanceId={ARGO_INSTANCE}"),
+        Some(_) => "prometheus=".to_owned(),
+    }
 }
 
 pub fn it_has_what_it_needs(cluster: &Cluster) -> Result<()> {
@@ -82,10 +100,13 @@ pub fn it_has_what_it_needs(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// While resources serve: the operators are replaced, and nothing else.
-pub fn the_operator_is_upgraded(cluster: &Cluster) -> Result<()> {
+/// While resources serve: the operators are replaced, and members only where `image` is another than they run.
+pub fn the_operator_is_upgraded(cluster: &Cluster, image: &str) -> Result<()> {
     helm(cluster, "upgrade", DEFINITIONS, &today(DEFINITIONS), &[])?;
-    let more = "log=info,podMonitor.enabled=true,dashboards=true";
+    let more = &format!(
+        "image={image},log=info,podMonitor.enabled=true,dashboards=true,{}",
+        neighbours()
+    );
     // An older chart had fewer values: those that are new have their defaults.
     let options = ["--reset-then-reuse-values", "--set", more];
     helm(cluster, "upgrade", OPERATOR, &today(OPERATOR), &options)?;

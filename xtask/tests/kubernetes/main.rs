@@ -3,6 +3,7 @@
 //! They need root and a machine on which no such cluster runs, or another cluster (docs/cluster.md).
 #![allow(clippy::unwrap_used, missing_docs)]
 
+mod analyses;
 mod audit;
 mod cache;
 mod certificates;

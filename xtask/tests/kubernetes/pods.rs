@@ -17,6 +17,7 @@ pub struct Member {
     /// Of the container, once there is one.
     pub container: String,
     pub image: String,
+    pub revision: String,
 }
 
 /// By name.
@@ -31,6 +32,7 @@ pub fn pods(cluster: &Cluster, selector: &str) -> Result<BTreeMap<String, Member
         address: text(&pod["status"]["podIP"]),
         container: text(&pod["status"]["containerStatuses"][0]["containerID"]),
         image: text(&pod["spec"]["containers"][0]["image"]),
+        revision: text(&pod["metadata"]["labels"]["controller-revision-hash"]),
     };
     Ok(pods
         .map(member)

@@ -32,7 +32,7 @@ const KEYS: usize = 1000;
 /// The example, with clients on it.
 pub struct RaftCluster {
     pub demo: Demo,
-    load: Load,
+    pub load: Load,
 }
 
 impl RaftCluster {
@@ -128,7 +128,9 @@ impl Tenant for RaftCluster {
         // Who works is known, and what was counted: no operator is killed meanwhile.
         stage("scaled to three", || scaled_to_three(demo, load))?;
         stage("drift", || drift_is_put_back(demo, load))?;
-        stage("Chaos Mesh", || chaos_mesh_fails_members(demo, load, tier))?;
+        stage("Chaos Mesh", || {
+            chaos_mesh_fails_members(demo, load, Tier::Fast)
+        })?;
         if skipped("rules for the Prometheus operator") {
             return Ok(());
         }

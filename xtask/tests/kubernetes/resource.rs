@@ -1,7 +1,6 @@
 //! A resource of any kind on the cluster, as kubectl shows it.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -12,6 +11,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, wait};
 use crate::install::path;
 use crate::pods::{Member, pods};
+use crate::together::meanwhile;
 
 /// Which it is.
 pub struct Resource {
@@ -79,23 +79,13 @@ impl Resource {
         fault: &str,
         inject: impl FnOnce() -> Result<()>,
     ) -> Result<Duration> {
-        let over = AtomicBool::new(false);
-        std::thread::scope(|scope| {
-            scope.spawn(|| {
-                while !over.load(Ordering::Relaxed) {
-                    // Without an answer they go where they went before.
-                    if let Ok(endpoints) = self.endpoints()
-                        && !endpoints.is_empty()
-                    {
-                        load.set_endpoints(endpoints);
-                    }
-                    std::thread::sleep(Duration::from_millis(500));
-                }
-            });
-            let without = load.window(fault, Expect::Service, inject);
-            over.store(true, Ordering::Relaxed);
-            without
-        })
+        let follow = || {
+            let endpoints = self.endpoints()?;
+            ensure!(!endpoints.is_empty(), "nobody serves");
+            load.set_endpoints(endpoints);
+            Ok(())
+        };
+        meanwhile(follow, || load.window(fault, Expect::Service, inject))
     }
 
     /// The labels of its objects: a resource of another kind may have its name.

@@ -1,6 +1,7 @@
 //! Scenarios, one after another or side by side, and how long each takes.
 
-use std::time::Instant;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
 
@@ -30,4 +31,20 @@ pub fn together(scenarios: Vec<Scenario<'_>>) -> Result<()> {
             .collect()
     });
     done.into_iter().collect()
+}
+
+/// Follows pods twice a second while something is done. Where that fails, things stay as they were until the next time.
+pub fn meanwhile<T>(follow: impl Fn() -> Result<()> + Send, act: impl FnOnce() -> T) -> T {
+    std::thread::scope(|scope| {
+        let (_lasts, over) = mpsc::channel::<()>();
+        scope.spawn(move || {
+            loop {
+                let _ = follow();
+                if over.recv_timeout(Duration::from_millis(500)) != Err(RecvTimeoutError::Timeout) {
+                    break;
+                }
+            }
+        });
+        act()
+    })
 }

@@ -7,9 +7,11 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use quorate_world::Load;
+use quorate_world::raft_cluster::canary::{self, Moment};
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::analyses::builds_are_judged;
 use crate::cluster::{self, Cluster};
 use crate::demo::{Demo, kill_operators};
 use crate::install::{Tier, deleted_with_its_data};
@@ -94,7 +96,19 @@ impl Drop for Watch {
 
 /// On a resource of its own, so that others can be worked on meanwhile.
 pub fn images_are_replaced(cluster: &Cluster, tier: Tier) -> Result<()> {
-    load_image(NEXT, "next", None)?;
+    load_build(canary::GOOD)?;
+    on_one_of_its_own(cluster, |rolled, load| {
+        it_is_upgraded_while_operators_are_killed(rolled, load, tier)?;
+        bad_images_stop_at_one(rolled, load, tier)?;
+        builds_that_serve_badly_are_taken_back(rolled, load)
+    })
+}
+
+/// Does something to a new resource that has clients; then they are judged, and it goes.
+pub fn on_one_of_its_own(
+    cluster: &Cluster,
+    act: impl FnOnce(&Demo, &Load) -> Result<()>,
+) -> Result<()> {
     let retention = json!({ "whenScaled": "Delete", "whenDeleted": "Delete" });
     cluster.apply(&json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "rolled" },
@@ -103,9 +117,7 @@ pub fn images_are_replaced(cluster: &Cluster, tier: Tier) -> Result<()> {
     let rolled = Demo::new(cluster.clone(), "rolled");
     rolled.wait_ready()?;
     let load = rolled.load()?;
-    it_is_upgraded_while_operators_are_killed(&rolled, &load, tier)?;
-    bad_images_stop_at_one(&rolled, &load, tier)?;
-    a_build_that_errs_is_taken_back(&rolled, &load, tier)?;
+    act(&rolled, &load)?;
     load.finish(&rolled.endpoints()?)?;
     deleted_with_its_data(cluster, "raftcluster", rolled.name)
 }
@@ -163,23 +175,19 @@ fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> 
     Ok(())
 }
 
-/// While operators are killed, and nobody reverts it.
-fn a_build_that_errs_is_taken_back(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
-    let image = "quorate.local/errs:1";
-    load_image(image, "broken", Some("errs"))?;
-    let watch = Watch::start(demo)?;
-    demo.window(load, "errs, and is taken back", || {
-        let begun = Instant::now();
-        let rollout = json!({ "steps": [{ "members": 1, "analyseSeconds": 20 }] });
-        demo.patch(&json!({ "image": image, "version": "0.3.0", "rollout": rollout }))?;
-        kill_operators(demo, tier.kills())?;
-        let told = demo.wait_degraded("RolledBack", "requests fail")?;
-        println!("after {:.1} s: {told}", begun.elapsed().as_secs_f64());
-        ensure!(watch.of_image(image)?.len() == 1);
-        demo.patch(&json!({ "image": NEXT, "version": "0.2.0", "rollout": null }))?;
-        demo.wait_ready()
-    })?;
-    Ok(())
+/// While operators are killed, and nobody reverts them.
+fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load) -> Result<()> {
+    builds_are_judged(demo, load, Moment::Judged, |tried| {
+        canary::BAD[..2].iter().try_for_each(|bad| {
+            load_build(bad.0)?;
+            tried.is_taken_back(*bad)
+        })
+    })
+}
+
+/// The image of a build that `cargo xtask variants` makes.
+pub fn load_build(build: &str) -> Result<()> {
+    load_image(&canary::image(build), build, Some(build))
 }
 
 /// An image with another build of the member.

@@ -38,10 +38,6 @@ pub struct Spec {
     pub version: Option<String>,
     /// Of each volume.
     pub size: Option<&'static str>,
-    /// How members come to another revision, as YAML in one line.
-    pub rollout: Option<&'static str>,
-    /// How much memory a member may take.
-    pub memory: Option<&'static str>,
 }
 
 impl Default for Spec {
@@ -51,8 +47,6 @@ impl Default for Spec {
             image: None,
             version: None,
             size: None,
-            rollout: None,
-            memory: None,
         }
     }
 }
@@ -280,12 +274,6 @@ pub fn manifest(name: &str, spec: &Spec) -> String {
     }
     if let Some(size) = spec.size {
         text += &format!("  storage:\n    size: {size}\n");
-    }
-    if let Some(rollout) = spec.rollout {
-        text += &format!("  rollout: {rollout}\n");
-    }
-    if let Some(memory) = spec.memory {
-        text += &format!("  resources: {{limits: {{memory: {memory}}}}}\n");
     }
     text
 }

@@ -9,8 +9,9 @@ mod grey;
 mod http2;
 mod kills;
 mod power;
-mod rollout;
 mod scale;
 mod supervision;
 mod tls;
 mod upgrade;
+
+pub use cluster::variant;

@@ -8,13 +8,13 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, variant};
 
-pub(super) const UPGRADED: Duration = Duration::from_secs(180);
-pub(super) const NEXT: &str = "quorate.local/raft-cluster:next";
+const UPGRADED: Duration = Duration::from_secs(180);
+const NEXT: &str = "quorate.local/raft-cluster:next";
 const BROKEN: &str = "quorate.local/raft-cluster:broken";
 /// So often a broken build ends before it is clear that it does not spread.
 const CRASHES: i64 = 3;
 
-pub(super) fn versions(cluster: &Cluster) -> Result<Vec<String>> {
+fn versions(cluster: &Cluster) -> Result<Vec<String>> {
     let resource = cluster.up.get(KIND, &cluster.name)?;
     let members = resource["status"]["members"]
         .as_array()
@@ -26,7 +26,7 @@ pub(super) fn versions(cluster: &Cluster) -> Result<Vec<String>> {
         .collect())
 }
 
-pub(super) fn pods_with_image(cluster: &Cluster, image: &str) -> Result<usize> {
+fn pods_with_image(cluster: &Cluster, image: &str) -> Result<usize> {
     let list: Value = serde_json::from_str(&cluster.up.run(&["get", "pods", "-o", "json"])?)?;
     let pods = list["items"].as_array().context("items")?;
     Ok(pods

@@ -1,5 +1,6 @@
 //! Clients of a RaftCluster, and the judge of their history: it must be linearizable.
 
+pub mod canary;
 mod clients;
 mod judge;
 
@@ -56,6 +57,10 @@ impl AtWork for Registers {
 
     fn acknowledged(&self, from: u64, to: u64) -> (usize, usize) {
         self.clients.recorder().acknowledged(from, to)
+    }
+
+    fn lost(&self, from: u64, to: u64) -> Option<usize> {
+        Some(self.clients.recorder().lost(from, to))
     }
 
     fn longest_without_writes(&self, from: u64, to: u64) -> u64 {

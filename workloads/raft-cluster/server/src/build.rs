@@ -11,6 +11,8 @@ use crate::VERSION;
 pub struct Build {
     /// Its version.
     pub version: &'static str,
+    /// The highest feature level that it knows (DESIGN, section 4).
+    pub feature_level: u32,
     /// What lies between it and its disk.
     pub seam: fn(Disk) -> Disk,
     /// What lies between it and its clients.
@@ -25,6 +27,7 @@ impl Default for Build {
     fn default() -> Self {
         Self {
             version: VERSION,
+            feature_level: 1,
             seam: |disk| disk,
             answers: |routes| routes,
             unready: None,

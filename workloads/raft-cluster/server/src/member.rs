@@ -32,8 +32,6 @@ use crate::vitals::MemberVitals;
 
 /// The kind of resource that the member belongs to.
 const KIND: &str = "RaftCluster";
-/// The highest feature level that this build knows (DESIGN, section 4).
-const FEATURE_LEVEL: u32 = 1;
 /// Room in the group's queue beyond what clients may use, so that the operator and the pulse come through.
 const RESERVED_REQUESTS: usize = 64;
 /// A disk may stall this long before the process counts as wedged.
@@ -162,7 +160,7 @@ fn vitals(
     let about = About {
         kind: KIND,
         version: build.version,
-        feature_level: FEATURE_LEVEL,
+        feature_level: build.feature_level,
         cluster: settings.cluster.clone(),
         name: settings.name.clone(),
         tls,
@@ -192,7 +190,7 @@ fn options(settings: &MemberSettings, build: Build, tls: Option<Arc<Tls>>, room:
         compact_after_entries: settings.compact_after_entries,
         compact_after_bytes: settings.compact_after_bytes,
         keep_entries: settings.keep_entries,
-        feature_level: FEATURE_LEVEL,
+        feature_level: build.feature_level,
         ..Config::new(contact, fastrand::u64(..))
     };
     let mut cluster = settings.cluster.clone();

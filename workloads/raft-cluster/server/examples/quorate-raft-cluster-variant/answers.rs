@@ -22,21 +22,28 @@ pub fn delay(routes: Router) -> Router {
     routes.layer(from_fn(late))
 }
 
-/// So much memory is lost at a time, and in all: more than the tests' limit, and less than their machine has.
-const LEAK: usize = 16 << 20;
-const LEAKS: usize = 40;
-const EVERY: Duration = Duration::from_millis(200);
+/// So much memory is lost at a time, until the process has more than 90 % of the 512 MiB that tests give it: with all of them it
+/// would be ended, and be one that crashes.
+const LEAK: usize = 8 << 20;
+const MOST: usize = 472 << 20;
+const EVERY: Duration = Duration::from_millis(100);
 
 /// Every answer is right and in time, while the process takes more and more memory.
 pub fn leak(routes: Router) -> Router {
     std::thread::spawn(|| {
-        for _ in 0..LEAKS {
+        while resident().is_some_and(|bytes| bytes < MOST) {
             // Written to, or it would not be taken.
             std::mem::forget(std::hint::black_box(vec![1_u8; LEAK]));
             std::thread::sleep(EVERY);
         }
     });
     routes
+}
+
+fn resident() -> Option<usize> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kibibytes = status.split_once("VmRSS:")?.1.split_whitespace().next()?;
+    Some(kibibytes.parse::<usize>().ok()? << 10)
 }
 
 async fn one_of_five(request: Request, next: Next) -> Response {

@@ -15,10 +15,13 @@ const BROKEN: &str = "this build is broken on purpose";
 fn main() -> ExitCode {
     let next = Build {
         version: "0.2.0",
+        feature_level: 2,
         ..Build::default()
     };
     let broken = Build {
         version: "0.3.0",
+        // Had a group been raised to it, there would be no way back.
+        feature_level: 3,
         ..Build::default()
     };
     start(match told().as_str() {

@@ -1,0 +1,184 @@
+//! Bad builds that are taken back and a good one that goes through, while the operator is killed: the same on both hosts.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::{Load, condition};
+
+/// Against hangs: what does not come up is waited for for a minute.
+const DEADLINE: Duration = Duration::from_secs(240);
+const EVERY: Duration = Duration::from_millis(250);
+
+/// The build that does, as `cargo xtask variants` calls it.
+pub const GOOD: &str = "next";
+
+/// Those that do not, each with words by which the status says why.
+pub const BAD: [(&str, &str); 5] = [
+    ("errs", "requests fail"),
+    ("slow", "requests take"),
+    ("leaks", "MiB of memory"),
+    ("broken", "CrashLoopBackOff"),
+    ("never-ready", "ready"),
+];
+
+/// The image of a build.
+#[must_use]
+pub fn image(build: &str) -> String {
+    format!("quorate.local/quorate:{build}")
+}
+
+/// A resource on a host that has the images.
+pub trait Site {
+    /// As it is now.
+    fn resource(&self) -> Result<Value>;
+
+    /// Its pods, as a list.
+    fn pods(&self) -> Result<Value>;
+
+    /// Sets these fields of its spec.
+    fn ask_for(&mut self, spec: &Value) -> Result<()>;
+
+    /// By SIGKILL; another one comes.
+    fn kill_operator(&mut self) -> Result<()>;
+}
+
+/// When the operator is killed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Moment {
+    /// A pod has the build.
+    Begun,
+    /// It is analysed, or was seen not to come up.
+    Judged,
+    /// It is written down what came of that.
+    Decided,
+}
+
+impl Moment {
+    /// One for each of the soak's runs.
+    pub const ALL: [Self; 3] = [Self::Begun, Self::Judged, Self::Decided];
+
+    fn of(progress: &Value) -> Self {
+        let noted = ["counted", "analysisRun", "ails"];
+        if progress["phase"] == "RolledBack" || progress["step"] == 1 {
+            Self::Decided
+        } else if noted.iter().any(|field| !progress[field].is_null()) {
+            Self::Judged
+        } else {
+            Self::Begun
+        }
+    }
+}
+
+/// Builds are given to a resource that has clients.
+pub struct Canary<'a> {
+    /// Where it lives.
+    pub site: &'a mut dyn Site,
+    /// Its clients.
+    pub load: &'a Load,
+    /// When the operator is killed, once for each build.
+    pub kills: Moment,
+}
+
+impl Canary<'_> {
+    /// Nobody reverts it.
+    ///
+    /// # Errors
+    /// When it stays, gets to a second pod, or is taken back for something else.
+    pub fn is_taken_back(&mut self, (build, why): (&str, &str)) -> Result<()> {
+        let (resource, pods) = self.follow(build, "0.3.0", |resource, pods| {
+            let is_told = condition(resource, "Degraded").is_some_and(|it| it.1 == "RolledBack");
+            let stable = &resource["status"]["stable"]["image"];
+            let is_whole = resource["spec"]["members"] == pods.len();
+            is_told
+                && is_whole
+                && pods
+                    .iter()
+                    .all(|pod| image_of(pod) == stable && is_ready(pod))
+        })?;
+        ensure!(pods == 1, "{pods} pods had {build}");
+        let told = progress(&resource)["message"].as_str().context("why")?;
+        println!("{build}: {told}");
+        ensure!(told.contains(why), "{build} is taken back, since {told}");
+        Ok(())
+    }
+
+    /// Nobody promotes it.
+    ///
+    /// # Errors
+    /// When it does not get to all members.
+    pub fn goes_through(&mut self) -> Result<()> {
+        let (resource, _) = self.follow(GOOD, "0.2.0", |resource, _| {
+            let is_ready = condition(resource, "Ready").is_some_and(|it| it.0 == "True");
+            is_ready || progress(resource)["phase"] == "RolledBack"
+        })?;
+        let status = &resource["status"];
+        ensure!(status["stable"]["image"] == image(GOOD), "{status}");
+        Ok(())
+    }
+
+    /// Asks for a build, and watches until it is over. Answers the resource then, and how many pods had the build.
+    fn follow(
+        &mut self,
+        build: &str,
+        version: &str,
+        is_over: impl Fn(&Value, &[Value]) -> bool,
+    ) -> Result<(Value, usize)> {
+        let image = image(build);
+        self.site.ask_for(&json!({
+            "image": image, "version": version,
+            "resources": { "limits": { "memory": "512Mi" } },
+            "rollout": { "steps": [{ "members": 1, "analyseSeconds": 20 }] },
+            // Members and clients share two cores with all else.
+            "slo": { "availability": "98%", "latency": "95%" },
+        }))?;
+        let asked = Instant::now();
+        let (mut had_it, mut begun, mut kills) = (BTreeSet::new(), None, Some(self.kills));
+        loop {
+            std::thread::sleep(EVERY);
+            let (pods, resource) = (self.site.pods()?, self.site.resource()?);
+            let (pods, progress) = (
+                pods["items"].as_array().context("pods")?,
+                progress(&resource),
+            );
+            let goes_on = asked.elapsed() < DEADLINE && progress["phase"] != "Paused";
+            ensure!(goes_on, "{build} comes to no end: {}", resource["status"]);
+            let have_it = pods.iter().filter(|pod| *image_of(pod) == image);
+            had_it.extend(have_it.map(|pod| pod["metadata"]["uid"].to_string()));
+            if had_it.is_empty() {
+                continue;
+            }
+            let begun = *begun.get_or_insert(self.load.now());
+            let stay = pods
+                .iter()
+                .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+            let away =
+                resource["spec"]["members"].as_u64().context("members")? - stay.count() as u64;
+            ensure!(away <= 1, "{build}: {away} members are taken away at once");
+            if kills.take_if(|at| Moment::of(progress) >= *at).is_some() {
+                self.site.kill_operator()?;
+            } else if kills.is_none() && is_over(&resource, pods) {
+                let what = format!(
+                    "{build} from its first pod on, operator killed when {:?}",
+                    self.kills
+                );
+                self.load.tell(&what, begun);
+                return Ok((resource, had_it.len()));
+            }
+        }
+    }
+}
+
+fn progress(resource: &Value) -> &Value {
+    &resource["status"]["rollout"]["progress"]
+}
+
+fn image_of(pod: &Value) -> &Value {
+    &pod["spec"]["containers"][0]["image"]
+}
+
+fn is_ready(pod: &Value) -> bool {
+    pod["status"]["containerStatuses"][0]["ready"] == true
+}

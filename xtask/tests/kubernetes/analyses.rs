@@ -1,0 +1,71 @@
+//! Upgrades that the real controller of Argo Rollouts judges, by what a real Prometheus has counted.
+
+use anyhow::{Result, ensure};
+use quorate_world::Load;
+use quorate_world::raft_cluster::canary::{Canary, Moment, Site};
+use serde_json::{Value, json};
+
+use crate::cluster::{cluster as controlled, foreign, run, skipped};
+use crate::demo::{Demo, kill_operators};
+use crate::install::ARGO_INSTANCE;
+use crate::watched::under_prometheus;
+
+/// Before the operator, which would else take half a minute to notice.
+pub fn argo_rollouts_is_installed() -> Result<()> {
+    if !skipped("Argo Rollouts") {
+        println!(
+            "{}",
+            run(controlled(&[
+                "argo-rollouts",
+                "--instance-id",
+                ARGO_INSTANCE
+            ]))?
+        );
+    }
+    Ok(())
+}
+
+/// Gives builds to a resource. What is found out by what they answer, a run has found out.
+pub fn builds_are_judged(
+    demo: &Demo,
+    load: &Load,
+    kills: Moment,
+    give: impl FnOnce(&mut Canary<'_>) -> Result<()>,
+) -> Result<()> {
+    let site = &mut &*demo;
+    let judged = || {
+        demo.window(load, "builds are judged", || {
+            give(&mut Canary { site, load, kills })
+        })
+    };
+    if foreign().is_some() {
+        return judged().map(drop);
+    }
+    under_prometheus(demo, json!({ "groups": [] }), |_| judged())?;
+    let listed = ["get", "analysisruns", "-l", &demo.selector()];
+    let table = demo.cluster.kubectl(&listed)?;
+    println!("{table}");
+    ensure!(
+        table.matches("Failed").count() == 2,
+        "one errs, and one is slow"
+    );
+    Ok(())
+}
+
+impl Site for &Demo {
+    fn resource(&self) -> Result<Value> {
+        self.cluster.get(&[self.kind, self.name])
+    }
+
+    fn pods(&self) -> Result<Value> {
+        self.cluster.get(&["pods", "-l", &self.selector()])
+    }
+
+    fn ask_for(&mut self, spec: &Value) -> Result<()> {
+        self.patch(spec)
+    }
+
+    fn kill_operator(&mut self) -> Result<()> {
+        kill_operators(self, 1)
+    }
+}
