@@ -84,7 +84,7 @@ impl World {
         for run in runs.filter(|run| self.now < run.until) {
             for (name, pod) in &self.api.pods {
                 let mut asked = run.revisions.iter();
-                let is_asked = asked.any(|asked| revision_of(pod) == Some(asked));
+                let is_asked = asked.any(|asked| revision_of(pod) == asked);
                 if is_asked && self.members.is_ready(name, self.now) {
                     run.answered.more(self.members.errs(name));
                 }

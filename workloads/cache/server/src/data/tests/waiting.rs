@@ -35,6 +35,7 @@ fn place(name: &str, listener: TcpListener) -> (Place, mpsc::Sender<(Name, Messa
     };
     let from: IpAddr = name.parse().unwrap();
     let place = Place {
+        gives_way: Arc::default(),
         id: id(name),
         contact: Contact::default(),
         roads: Roads {
