@@ -399,7 +399,9 @@ impl Controller {
                 if !wanted.is_empty() {
                     // What is too late already need not be written.
                     let mut map = Map::clone(&self.map);
-                    wanted.retain(|_, command| map.apply(command.clone()));
+                    wanted.retain(|_, command| {
+                        !disinherits(&map, command) && map.apply(command.clone())
+                    });
                 }
                 commands.extend(wanted.into_values());
                 let layout = self.layout.take();
@@ -441,6 +443,15 @@ impl Controller {
                 }),
         );
     }
+}
+
+/// The last wish of a primary that has died since may be to go on without the replicas that alone have its keys now. As long as the
+/// map lists them it has acknowledged nothing that rests on being rid of them.
+fn disinherits(map: &Map, command: &Command) -> bool {
+    let Command::Sync { in_sync, .. } = command else {
+        return false;
+    };
+    !in_sync.iter().any(|one| map.knows(&Id::of(one)))
 }
 
 fn tell(to: &Name, tell: Tell, out: &mut Vec<Effect>) {

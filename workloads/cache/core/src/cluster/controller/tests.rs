@@ -216,3 +216,32 @@ fn a_node_that_shall_hold_nothing_is_forgotten_when_it_is_gone() {
     scene.wait(seconds(2));
     assert!(!scene.map.nodes.contains_key("n-2"));
 }
+
+#[test]
+fn a_dead_primarys_wish_to_go_on_alone_does_not_empty_its_shard() {
+    let mut scene = Scene::new();
+    scene.both_in_sync();
+    let from = Id {
+        incarnation: 2,
+        ..id("a")
+    };
+    let ask = Ask::Register {
+        replaces: Some(1),
+        contact: Contact::default(),
+    };
+    scene.step(Input::Ask { from, ask });
+    let place = &scene.map.shards[0];
+    let alone = Ask::Sync {
+        shard: 0,
+        epoch: place.epoch,
+        revision: place.revision,
+        in_sync: [("a".into(), 1)].into(),
+    };
+    scene.ask("a", alone);
+    scene.wait(LEASE * 2);
+    scene.renew("b");
+    assert_eq!(
+        (scene.primary(), scene.map.shards[0].emptied),
+        (Some("b"), 1)
+    );
+}
