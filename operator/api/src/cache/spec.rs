@@ -364,6 +364,12 @@ mod tests {
 
     use super::*;
 
+    #[test]
+    fn the_largest_cluster_is_the_one_that_members_have_room_for() {
+        let most = |(rule, _): Rule| rule.rsplit_once("<= ").unwrap().1.parse::<usize>().unwrap();
+        assert_eq!(most(SHARDS) * (1 + most(REPLICAS)), limits::MOST_MEMBERS);
+    }
+
     /// A rule is a text, and cannot take the number from its row.
     #[test]
     fn the_least_memory_is_the_members_own() {

@@ -10,6 +10,7 @@ use quorate_cache_core::cluster::member::Input;
 use quorate_node::bus::{Bus, listen};
 use quorate_node::conn::{Conn, Demand};
 use quorate_node::tls::Tls;
+use quorate_wire::cache::MOST_MEMBERS;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::spawn_local;
@@ -19,7 +20,7 @@ use super::shard::Shard;
 use crate::cluster::{Place, Seat, Standing};
 
 /// As many members as a cluster can have, of which each has a connection, and one more that its process before left behind.
-const MOST_CONNECTIONS: usize = 2 * 600;
+const MOST_CONNECTIONS: usize = 2 * MOST_MEMBERS;
 
 type Shared = Rc<RefCell<Shard>>;
 
