@@ -67,6 +67,13 @@ impl Session {
         self.transaction.is_some()
     }
 
+    /// A request was refused: between MULTI and EXEC none of the others is run then.
+    pub fn spoil(&mut self) {
+        if let Some(transaction) = &mut self.transaction {
+            transaction.is_refused = true;
+        }
+    }
+
     /// Runs nothing of what was queued since MULTI, and watches nothing any more.
     pub fn discard(&mut self) {
         self.transaction = None;

@@ -1,5 +1,7 @@
 //! The engine: one total order of requests, each answered at once.
 
+#[cfg(test)]
+mod bounds;
 mod config;
 mod dump;
 mod fields;
@@ -248,17 +250,15 @@ impl Engine {
         args: Args<'_>,
     ) -> Result<&'static Command, Stop> {
         let admitted = self.check(session, name, args);
-        if let (Err(Stop::Refused(_) | Stop::Elsewhere(_)), Some(transaction)) =
-            (&admitted, &mut session.transaction)
-        {
-            transaction.is_refused = true;
+        if let Err(Stop::Refused(_) | Stop::Elsewhere(_)) = admitted {
+            session.spoil();
         }
         admitted
     }
 
     fn check(
         &mut self,
-        session: &Session,
+        session: &mut Session,
         name: &[u8],
         args: Args<'_>,
     ) -> Result<&'static Command, Stop> {
@@ -270,7 +270,12 @@ impl Engine {
             return Err(Refusal::NoAuth.into());
         }
         if self.in_cluster {
-            self.route(session, command, args)?;
+            let routed = self.route(session, command, args);
+            // Whatever EXEC answers, its client takes the transaction to be over.
+            if routed.is_err() && command.flags.has(Flags::RUNS_QUEUE) {
+                session.discard();
+            }
+            routed?;
         }
         if self.heat.is_due() {
             let writes = command.is_write();

@@ -105,6 +105,7 @@ fn is_refused(
         let words =
             format!("ERR a key of {longest} bytes is longer than limits.maxKeyBytes ({limit})");
         shard.reply(session).error(words);
+        session.spoil();
         return true;
     }
     let runs = !session.is_in_transaction() || command.name == EXEC;

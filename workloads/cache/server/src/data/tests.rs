@@ -158,6 +158,13 @@ fn each_limit_has_an_error() {
     ask(&client, format!("SET {long} 1\r\n").as_bytes(), &words);
     ask(
         &client,
+        format!("MULTI\r\nSET a 1\r\nSET {long} 1\r\nEXEC\r\n").as_bytes(),
+        &format!(
+            "+OK\r\n+QUEUED\r\n{words}-EXECABORT Transaction discarded because of previous errors.\r\n"
+        ),
+    );
+    ask(
+        &client,
         b"*2\r\n$3\r\nGET\r\n$9999999\r\n",
         "-ERR Protocol error: invalid bulk length\r\n",
     );
