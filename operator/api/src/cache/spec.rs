@@ -272,7 +272,7 @@ pub struct CacheLimits {
     pub max_clients: i64,
     /// The longest key, in bytes.
     pub max_key_bytes: i64,
-    /// The largest value, in bytes.
+    /// The largest value, in bytes: a string, or a hash with all its fields.
     pub max_value_bytes: i64,
     /// What a client may have sent of a command that is not complete, in bytes; beyond it the connection is closed.
     pub max_request_bytes: i64,

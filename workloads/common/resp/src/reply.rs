@@ -22,12 +22,28 @@ pub struct Reply<'a> {
     pub out: &'a mut Vec<u8>,
     /// In which protocol.
     pub version: Version,
+    end: usize,
 }
 
 impl<'a> Reply<'a> {
     /// Replies to a client that speaks this version.
     pub fn new(out: &'a mut Vec<u8>, version: Version) -> Self {
-        Self { out, version }
+        Self {
+            out,
+            version,
+            end: usize::MAX,
+        }
+    }
+
+    /// Leaves strings and numbers out once the output is longer than this: a few words can ask for gigabytes. Who finds it longer
+    /// must not send it.
+    #[must_use]
+    pub fn until(self, end: usize) -> Self {
+        Self { end, ..self }
+    }
+
+    fn is_over(&self) -> bool {
+        self.out.len() > self.end
     }
 
     fn is_old(&self) -> bool {
@@ -35,6 +51,9 @@ impl<'a> Reply<'a> {
     }
 
     fn header(&mut self, kind: u8, number: i64) {
+        if self.is_over() {
+            return;
+        }
         let decimal = Decimal::of(number);
         let digits = decimal.bytes();
         self.out.reserve(digits.len() + 3);
@@ -59,6 +78,9 @@ impl<'a> Reply<'a> {
     }
 
     fn line(&mut self, kind: u8, text: impl Display) {
+        if self.is_over() {
+            return;
+        }
         self.out.push(kind);
         let start = self.out.len();
         self.write(format_args!("{text}"));
@@ -83,6 +105,9 @@ impl<'a> Reply<'a> {
 
     /// A string of any bytes.
     pub fn bulk(&mut self, bytes: &[u8]) {
+        if self.is_over() {
+            return;
+        }
         self.header(b'$', bytes.len() as i64);
         self.out.reserve(bytes.len() + 2);
         self.out.extend_from_slice(bytes);

@@ -3,8 +3,8 @@
 use super::expiry::{self, Unit};
 use super::{Call, Refusal, Stop};
 use crate::Millis;
-use crate::engine::LONGEST;
-use crate::memory::Kind;
+use crate::engine::{Key, LONGEST, Unkept};
+use crate::memory::{Kind, Place};
 
 type Done = Result<(), Stop>;
 
@@ -232,6 +232,12 @@ pub(super) fn getrange(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
+/// An empty string that is about to be so long; none is left behind where it may not be.
+fn begin(call: &mut Call<'_>, key: &Key<'_>, length: usize) -> Result<Place, Unkept> {
+    call.space.may_grow(0, length)?;
+    call.space.set(key, b"", None)
+}
+
 pub(super) fn setrange(call: &mut Call<'_>) -> Done {
     let (key, bytes) = (call.key(1), call.word(3));
     let offset = usize::try_from(call.integer(2)?).map_err(|_| Refusal::Offset)?;
@@ -244,7 +250,7 @@ pub(super) fn setrange(call: &mut Call<'_>) -> Done {
     let end = checked_end(offset, bytes.len())?;
     let place = match found {
         Some(place) => place,
-        None => call.space.set(&key, b"", None)?,
+        None => begin(call, &key, end)?,
     };
     call.space.splice(&key, place, offset..end, bytes)?;
     call.reply.integer(length.max(end) as i64);
@@ -280,7 +286,7 @@ pub(super) fn setbit(call: &mut Call<'_>) -> Done {
     };
     let place = match call.look(&key, Kind::String)? {
         Some(place) => place,
-        None => call.space.set(&key, b"", None)?,
+        None => begin(call, &key, at + 1)?,
     };
     let old = call.entry(place).value().get(at).copied().unwrap_or(0);
     let new = if is_set { old | mask } else { old & !mask };

@@ -160,6 +160,9 @@ pub struct Engine {
     password: Option<Vec<u8>>,
     in_cluster: bool,
     served: Slots,
+    longest_reply: usize,
+    /// Where in its output the reply that is being made would be as long as that.
+    reply_end: usize,
 }
 
 impl Engine {
@@ -179,6 +182,8 @@ impl Engine {
             },
             in_cluster: settings.cluster,
             password: settings.password,
+            longest_reply: usize::MAX,
+            reply_end: usize::MAX,
         }
     }
 
@@ -196,6 +201,7 @@ impl Engine {
         self.space.now = now;
         self.space.statistics.commands += 1;
         let start = out.len();
+        self.reply_end = start.saturating_add(self.longest_reply);
         let stopped = match self.admit(session, name, args) {
             Ok(command) => self.run(command, session, args, out),
             Err(stop) => Err(stop),
@@ -319,7 +325,7 @@ impl Engine {
     ) -> Call<'a> {
         Call {
             command,
-            reply: Reply::new(out, session.version),
+            reply: Reply::new(out, session.version).until(self.reply_end),
             space: &mut self.space,
             config: &mut self.config,
             slow: &mut self.slow,
@@ -362,9 +368,12 @@ impl Engine {
     pub fn apply(&mut self, frame: crate::change::Frame<'_>, now: Millis) -> Result<(), Damaged> {
         self.space.now = now;
         let was_on = self.space.journal.pause();
+        // While members are given another limit, what one of them has let in holds for all.
+        let longest = std::mem::replace(&mut self.space.longest, LONGEST);
         let applied = frame
             .changes()
             .try_for_each(|change| self.space.take_over(change?));
+        self.space.longest = longest;
         self.space.journal.resume(was_on);
         applied
     }
@@ -414,6 +423,12 @@ impl Engine {
     /// So many clients may be connected: CONFIG tells it.
     pub fn admits(&mut self, clients: usize) {
         self.config.set(MAX_CLIENTS, &clients.to_string());
+    }
+
+    /// No value grows beyond `value` bytes. A reply that is longer than `reply` is not made whole, and must not be sent.
+    pub fn limit(&mut self, value: usize, reply: usize) {
+        self.space.longest = value;
+        self.longest_reply = reply;
     }
 
     /// What the caller holds of the budget. If that is more than before, entries may have to go.

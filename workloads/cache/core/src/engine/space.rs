@@ -31,6 +31,8 @@ pub(crate) enum Unkept {
     LongKey,
     #[error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")]
     LongValue,
+    #[error("ERR value exceeds maximum allowed size (limits.maxValueBytes)")]
+    Outgrown,
 }
 
 #[derive(Debug)]
@@ -39,6 +41,8 @@ pub(crate) struct Space {
     pub now: Millis,
     /// Whether it takes over what a primary did, and does nothing by itself.
     pub follows: bool,
+    /// No value grows beyond it: each is copied whole when it moves, and for each replica.
+    pub longest: usize,
     pub journal: Journal,
     pub statistics: Statistics,
     pub versions: Versions,
@@ -65,6 +69,7 @@ impl Space {
         Self {
             now: 0,
             follows: false,
+            longest: LONGEST,
             journal: Journal::new(settings.journal),
             statistics: Statistics::default(),
             versions: Versions::default(),
@@ -213,6 +218,14 @@ impl Space {
         self.schedule(to);
     }
 
+    /// Whether a value of one length may have another.
+    pub fn may_grow(&self, from: usize, to: usize) -> Result<(), Unkept> {
+        match to <= from.max(self.longest) {
+            true => Ok(()),
+            false => Err(Unkept::Outgrown),
+        }
+    }
+
     /// Replaces a piece of an entry's value. The entry may lie elsewhere then.
     pub fn splice(
         &mut self,
@@ -229,6 +242,7 @@ impl Space {
         if length > LONGEST {
             return Err(Unkept::LongValue);
         }
+        self.may_grow(old, length)?;
         let size = entry.size() - old + length;
         let evicted = self.statistics.evicted;
         let place = if self.pages.suits(place, size) {

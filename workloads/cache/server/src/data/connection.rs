@@ -23,6 +23,8 @@ use super::{now, requests};
 const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
 /// Replies of so many bytes are sent before more requests are answered: a pipeline costs no more memory than that.
 const ENOUGH: usize = 256 << 10;
+/// Of the room that a large reply needed so much is kept for the next.
+const KEPT: usize = 2 << 20;
 /// So much is read of what follows on a WAIT; the rest is left to the socket.
 const AHEAD: usize = 256 << 10;
 
@@ -232,6 +234,7 @@ impl Connection {
         };
         if sent == output.len() {
             output.clear();
+            output.shrink_to(KEPT);
             shard.output = output;
         } else {
             (self.output, self.sent) = (output, sent);

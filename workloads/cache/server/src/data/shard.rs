@@ -39,7 +39,14 @@ pub struct Shard {
 impl Shard {
     pub fn new(engine: Settings, limits: Limits, address: SocketAddr, metrics: Metrics) -> Self {
         let has_password = engine.password.is_some();
+        // More than all connections together may hold could not wait for one.
+        let room = (engine.memory / PART_OF_CONNECTIONS) as usize;
+        let limits = Limits {
+            output: limits.output.min(room),
+            ..limits
+        };
         let mut engine = Engine::new(engine);
+        engine.limit(limits.value, limits.output);
         engine.admits(limits.clients);
         Self {
             has_password,
