@@ -41,7 +41,7 @@ pub(super) fn lease(call: &mut Call<'_>) -> Done {
     let is_good = left.is_none_or(|left| left > 0 && left as f64 > margin);
     let turn = match is_good {
         true => 0,
-        false => match call.space.leases.ask(&key, now, length) {
+        false => match call.space.leases.ask(&key, now, length)? {
             Turn::Yours(token) => token as i64,
             Turn::Others(until) => -((until - now) as i64),
         },

@@ -63,3 +63,34 @@ fn no_value_grows_beyond_its_limit() {
         ("hgetall h", "*2 $1 a $1 1"),
     ]);
 }
+
+#[test]
+fn leases_push_out_no_keys_without_end() {
+    let mut client = Client::new(Settings {
+        memory: 4 << 20,
+        ..Settings::default()
+    });
+    client.ask("set a 1");
+    for key in 0..200_000 {
+        client.ask(&format!("lease {key} 1000"));
+    }
+    assert!(client.ask("lease b 1000").starts_with("-OOM"));
+    client.check(&[("get a", "$1 1"), ("lease 0 1000", "*2 $-1 :-1000")]);
+    client.now += 1000;
+    client.engine.tick(client.now);
+    assert!(client.ask("lease b 1000").starts_with("*2"));
+}
+
+#[test]
+fn the_token_of_one_primary_fills_nothing_at_the_next() {
+    let [mut old, mut new] = [u64::MAX / 3, u64::MAX / 5].map(|seed| {
+        Client::new(Settings {
+            seed,
+            ..Settings::default()
+        })
+    });
+    let fill = old.ask("lease a 1000").replace("*2 $-1 :", "fill a ") + " old";
+    new.ask("lease a 1000");
+    new.check(&[(&fill, "$-1")]);
+    old.check(&[(&fill, "+OK")]);
+}

@@ -5,8 +5,11 @@
 
 use hashbrown::HashTable;
 
-use super::Key;
+use super::{Key, Settings, Unkept};
 use crate::Millis;
+
+/// One lease may be held for so many bytes of the budget: none can be evicted, and so they take a sixteenth at most.
+const BUDGET_OF_EACH: u64 = 1024;
 
 #[derive(Clone, Copy, Debug)]
 struct Lease {
@@ -17,11 +20,12 @@ struct Lease {
 }
 
 /// The leases that are held.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Leases {
     held: HashTable<Lease>,
     /// The last token.
     token: u64,
+    most: usize,
 }
 
 /// Who is to fetch a value.
@@ -34,14 +38,24 @@ pub(crate) enum Turn {
 }
 
 impl Leases {
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            held: HashTable::new(),
+            // A token of the primary before is none of this one's. It tells little of the seed, which keys the hashes too.
+            token: settings.seed >> 48 << 32,
+            most: (settings.memory / BUDGET_OF_EACH) as usize,
+        }
+    }
+
     /// Gives a lease on a key unless it is held.
-    pub fn ask(&mut self, key: &Key<'_>, now: Millis, length: Millis) -> Turn {
+    pub fn ask(&mut self, key: &Key<'_>, now: Millis, length: Millis) -> Result<Turn, Unkept> {
+        let is_full = self.held.len() >= self.most;
         let hash = key.identity();
         let held = self.held.find_mut(hash, |lease| lease.hash == hash);
         if let Some(held) = &held
             && held.until > now
         {
-            return Turn::Others(held.until);
+            return Ok(Turn::Others(held.until));
         }
         self.token += 1;
         let lease = Lease {
@@ -51,11 +65,12 @@ impl Leases {
         };
         match held {
             Some(held) => *held = lease,
+            None if is_full => return Err(Unkept::Full),
             None => {
                 self.held.insert_unique(hash, lease, |lease| lease.hash);
             }
         }
-        Turn::Yours(self.token)
+        Ok(Turn::Yours(self.token))
     }
 
     /// Whether a token is good: it is given back then.

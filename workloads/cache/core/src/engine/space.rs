@@ -73,7 +73,7 @@ impl Space {
             journal: Journal::new(settings.journal),
             statistics: Statistics::default(),
             versions: Versions::default(),
-            leases: Leases::default(),
+            leases: Leases::new(settings),
             large: LargeHashes::default(),
             pages: Pages::new(),
             index: Index::new(Hashing::new(settings.seed, settings.cluster)),
