@@ -24,16 +24,47 @@ pub struct Session {
     /// How many replicas have what it wrote before EXEC: a WAIT among what that runs tells it.
     pub replicas: usize,
     pub(crate) transaction: Option<Transaction>,
-    pub(crate) watched: Vec<Watch>,
+    pub(crate) watched: Weighed<Watch>,
     pub(crate) replies: Replies,
 }
 
 /// What was queued since MULTI.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transaction {
-    pub requests: Vec<Request>,
+    pub requests: Weighed<Request>,
     /// Whether one of them was refused: then none is run.
     pub is_refused: bool,
+}
+
+/// A list that knows what it takes in memory: that is asked after each request.
+#[derive(Clone, Debug)]
+pub(crate) struct Weighed<T> {
+    items: Vec<T>,
+    bytes: usize,
+}
+
+impl<T> Default for Weighed<T> {
+    fn default() -> Self {
+        Self {
+            items: Vec::new(),
+            bytes: 0,
+        }
+    }
+}
+
+impl<T> Weighed<T> {
+    /// What the allocator takes for itself, of each.
+    const OVERHEAD: usize = 48;
+
+    /// One more, which holds so many bytes besides itself.
+    pub fn push(&mut self, bytes: usize, item: T) {
+        self.bytes += bytes + size_of::<T>() + Self::OVERHEAD;
+        self.items.push(item);
+    }
+
+    pub fn iter(&self) -> std::slice::Iter<'_, T> {
+        self.items.iter()
+    }
 }
 
 /// What CLIENT REPLY chose.
@@ -77,20 +108,14 @@ impl Session {
     /// Runs nothing of what was queued since MULTI, and watches nothing any more.
     pub fn discard(&mut self) {
         self.transaction = None;
-        self.watched.clear();
+        self.watched = Weighed::default();
     }
 
     /// What it holds in memory besides itself.
     pub fn size(&self) -> usize {
-        let queued = self
-            .transaction
-            .iter()
-            .flat_map(|transaction| &transaction.requests);
+        let queued = self.transaction.as_ref().map_or(0, |it| it.requests.bytes);
         let words = self.name.capacity() + self.library.iter().map(Vec::capacity).sum::<usize>();
-        words
-            + queued
-                .map(|request| request.size() + size_of::<Request>())
-                .sum::<usize>()
+        words + queued + self.watched.bytes
     }
 
     /// As it was when it connected, but for its number.

@@ -21,7 +21,7 @@ impl Engine {
         if let (true, Some(transaction)) =
             (command.flags.has(Flags::RUNS_QUEUE), &session.transaction)
         {
-            for request in &transaction.requests {
+            for request in transaction.requests.iter() {
                 let args = request.args();
                 if let Some(queued) = args.get(0).and_then(command::find) {
                     writes |= queued.is_write();

@@ -6,7 +6,7 @@ use super::versions::Version;
 use super::{Engine, Space};
 use crate::Session;
 use crate::command::{self, Command, Flags, Refusal, Stop};
-use crate::session::Transaction;
+use crate::session::{Transaction, Weighed};
 
 /// A key that a client watches, as it was then.
 #[derive(Clone, Debug)]
@@ -51,7 +51,8 @@ impl Engine {
                 transaction.is_refused = true;
                 return Err(Refusal::NotInTransaction.into());
             }
-            transaction.requests.push(Request::from(args));
+            let request = Request::from(args);
+            transaction.requests.push(request.size(), request);
         }
         Reply::new(out, version).simple("QUEUED");
         Ok(())
@@ -95,12 +96,10 @@ pub(crate) fn watch(
     if session.transaction.is_some() {
         return Err(Refusal::WatchInMulti.into());
     }
-    let database = session.database;
-    let watched = args
-        .from(1)
-        .iter()
-        .map(|name| engine.space.watch(database, name));
-    session.watched.extend(watched);
+    for name in args.from(1).iter() {
+        let watch = engine.space.watch(session.database, name);
+        session.watched.push(name.len(), watch);
+    }
     Reply::new(out, session.version).ok();
     Ok(())
 }
@@ -111,7 +110,7 @@ pub(crate) fn unwatch(
     _: Args<'_>,
     out: &mut Vec<u8>,
 ) -> Result<(), Stop> {
-    session.watched.clear();
+    session.watched = Weighed::default();
     Reply::new(out, session.version).ok();
     Ok(())
 }
@@ -134,8 +133,8 @@ pub(crate) fn exec(
         Reply::new(out, session.version).null_array();
         return Ok(());
     }
-    Reply::new(out, session.version).array(transaction.requests.len());
-    for request in &transaction.requests {
+    Reply::new(out, session.version).array(transaction.requests.iter().len());
+    for request in transaction.requests.iter() {
         let args = request.args();
         // It was found when it was queued.
         let Some(command) = args.get(0).and_then(command::find) else {

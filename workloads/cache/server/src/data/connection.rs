@@ -25,6 +25,8 @@ const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
 const ENOUGH: usize = 256 << 10;
 /// Of the room that a large reply needed so much is kept for the next.
 const KEPT: usize = 2 << 20;
+/// So much of a session is part of what any connection is reckoned to take.
+const LITTLE: usize = 512;
 /// So much is read of what follows on a WAIT; the rest is left to the socket.
 const AHEAD: usize = 256 << 10;
 
@@ -46,7 +48,7 @@ pub struct Connection {
     is_flushed: bool,
     /// Nothing more is read.
     ends: bool,
-    /// What the two buffers take, as the shard knows it.
+    /// What the two buffers and its session take, as the shard knows it.
     held: usize,
 }
 
@@ -98,7 +100,13 @@ impl Connection {
                     match read {
                         Poll::Ready(ended) => return Poll::Ready(ended.map(drop)),
                         Poll::Pending if self.client.is_ending(cx) => self.ends = true,
-                        Poll::Pending => return Poll::Pending,
+                        Poll::Pending => {
+                            // Replies that had to wait are taken by now.
+                            if self.held > 0 {
+                                self.weigh(shard);
+                            }
+                            return Poll::Pending;
+                        }
                     }
                     continue;
                 };
@@ -298,9 +306,10 @@ impl Connection {
         Poll::Ready(Ok(()))
     }
 
-    /// Says what the buffers take. Who takes too much loses the connection, as in Redis.
+    /// Says what it takes. Who takes too much loses the connection, as in Redis.
     fn weigh(&mut self, shard: &mut Shard) {
-        let held = self.input.capacity() + self.output.capacity();
+        let state = self.client.session.borrow().size() + self.parser.size();
+        let held = self.input.capacity() + self.output.capacity() + state.saturating_sub(LITTLE);
         if held != self.held && !shard.hold(&mut self.held, held) {
             shard.metrics.overflowed.inc();
             (self.output, self.sent, self.ends) = (Vec::new(), 0, true);

@@ -83,7 +83,10 @@ impl Desk<'_> {
         if answered.wrote || self.barrier == Barrier::default() {
             self.barrier = answered.barrier;
         }
-        Answer::read(&mut std::mem::take(&mut shard.output).into()).unwrap_or(Answer::TooLarge)
+        match shard.lend() {
+            Some(mut reply) => Answer::read(&mut reply).unwrap_or(Answer::TooLarge),
+            None => Answer::Error("TRYAGAIN Too many replies wait for their clients".to_owned()),
+        }
     }
 
     /// The same, of words.
@@ -116,6 +119,7 @@ impl Errands {
                 let barrier = desk.barrier;
                 let seconds = begun.elapsed().as_secs_f64();
                 desk.shard.metrics.seconds.observe(seconds);
+                desk.shard.make_room();
                 (told, barrier)
             };
             if barrier == Barrier::default() {

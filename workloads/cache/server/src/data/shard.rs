@@ -1,7 +1,10 @@
 //! What the connections of the data thread share: the engine, and buffers that only who is being answered needs.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use bytes::Bytes;
 use quorate_cache_core::{DATABASES, Engine, Millis, Scout, Session, Settings};
 use quorate_resp::Reply;
 
@@ -15,6 +18,8 @@ const SCRATCH: usize = 64 << 10;
 const CONNECTION: usize = 2 << 10;
 /// So much of the memory connections may take; beyond it they lose what they wait for, and the keys stay.
 const PART_OF_CONNECTIONS: u64 = 4;
+/// So much more than the engine knows of may be held until the next tick.
+const UNDECLARED: u64 = 1 << 20;
 
 pub struct Shard {
     pub engine: Engine,
@@ -34,6 +39,26 @@ pub struct Shard {
     has_password: bool,
     /// What the buffers of all connections take.
     held: usize,
+    /// What replies take that other threads have.
+    lent: Arc<AtomicUsize>,
+}
+
+/// See [`Shard::lend`].
+struct Lent {
+    bytes: Vec<u8>,
+    of: Arc<AtomicUsize>,
+}
+
+impl AsRef<[u8]> for Lent {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Drop for Lent {
+    fn drop(&mut self) {
+        self.of.fetch_sub(self.bytes.len(), Relaxed);
+    }
 }
 
 impl Shard {
@@ -61,6 +86,7 @@ impl Shard {
             output: Vec::new(),
             limits,
             held: 0,
+            lent: Arc::default(),
         }
     }
 
@@ -93,21 +119,53 @@ impl Shard {
     /// A connection's buffers take so much now, and took `before`. False when that is too much.
     pub fn hold(&mut self, before: &mut usize, now: usize) -> bool {
         let held = self.held - *before + now;
-        let room = self.engine.ledger().budget / PART_OF_CONNECTIONS;
-        if now > *before && held as u64 > room {
+        if now > *before && !self.has_room(now - *before) {
             self.held -= std::mem::take(before);
             return false;
         }
         (self.held, *before) = (held, now);
+        self.make_room();
         true
+    }
+
+    /// Hands the output to another thread. It counts as a connection's until it is dropped there; none if that is too much.
+    pub fn lend(&mut self) -> Option<Bytes> {
+        let bytes = std::mem::take(&mut self.output);
+        if bytes.len() <= CONNECTION {
+            return Some(bytes.into());
+        }
+        self.has_room(bytes.len()).then(|| {
+            self.lent.fetch_add(bytes.len(), Relaxed);
+            let of = Arc::clone(&self.lent);
+            Bytes::from_owner(Lent { bytes, of })
+        })
+    }
+
+    fn has_room(&self, more: usize) -> bool {
+        let held = self.held + self.lent.load(Relaxed) + more;
+        held as u64 <= self.engine.ledger().budget / PART_OF_CONNECTIONS
+    }
+
+    /// What is held of the budget outside the engine.
+    fn outside(&self) -> u64 {
+        let connections = self.held + self.lent.load(Relaxed) + self.clients.len() * CONNECTION;
+        let backlog = self.seat.as_ref().map_or(0, |seat| seat.node().held());
+        (connections + SCRATCH) as u64 + backlog
+    }
+
+    /// Lets keys go for what has grown much: by the next tick connections may have taken all of their part.
+    pub fn make_room(&mut self) {
+        if self.outside() > self.engine.ledger().declared + UNDECLARED {
+            self.engine.declare(self.outside());
+            if let Some(seat) = &mut self.seat {
+                seat.executed(&mut self.engine, super::now());
+            }
+        }
     }
 
     /// Expires what is due. When it wants to be called next.
     pub fn tick(&mut self, now: Millis) -> Millis {
-        let connections = self.held + self.clients.len() * CONNECTION;
-        let backlog = self.seat.as_ref().map_or(0, |seat| seat.node().held());
-        self.engine
-            .declare((connections + self.scratch.len()) as u64 + backlog);
+        self.engine.declare(self.outside());
         let next = self.engine.tick(now);
         if let Some(seat) = &mut self.seat {
             seat.executed(&mut self.engine, now);

@@ -1,5 +1,6 @@
 //! The thread, by sockets.
 
+mod memory;
 mod waiting;
 
 use std::io::{Read, Write};

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use ::http::header::CONTENT_TYPE;
 use ::http::{HeaderMap, StatusCode, Uri};
-use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
+use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_node::http::admission::Held;
@@ -13,7 +14,7 @@ use quorate_node::http::base64::Base64;
 use quorate_node::http::body::{self, Object, object};
 use quorate_node::http::keys::check_key;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request, too_large};
+use quorate_node::http::problem::{Refusal, bad_request, internal, too_large};
 use quorate_resp::Request;
 use quorate_wire::Problem;
 use serde::{Deserialize, Serialize};
@@ -55,7 +56,7 @@ struct PutBody {
 }
 
 #[derive(Serialize)]
-pub struct BatchAnswer {
+struct BatchAnswer {
     results: Vec<ResultBody>,
 }
 
@@ -111,7 +112,7 @@ pub async fn batch(
     headers: HeaderMap,
     held: Held,
     body: Body,
-) -> Result<Json<BatchAnswer>, Refused> {
+) -> Result<Response, Refused> {
     Parameters::of(&uri, &[])?;
     let (limit, limit_name) = (api.limits.request, "limits.maxRequestBytes");
     let admission = &api.admission;
@@ -121,16 +122,19 @@ pub async fn batch(
     let operations = api.operations(&bytes)?;
     drop(bytes);
     let keys: Vec<Bytes> = operations.iter().map(|one| one.key.clone()).collect();
-    let room = api.limits.output;
+    // In base64 and with all around them they fit into what is admitted of answers.
+    let room = api.limits.output.min(api.limits.request / 2);
     let errand = move |desk: &mut Desk<'_>| Ok(carry_out(desk, &operations, room));
     let came = api.run(&uri, &headers, errand).await?;
     let results = keys.iter().zip(came).map(|(key, came)| match came {
         Ok(result) => result,
         Err(stop) => ResultBody::refused(api.refused(stop, &path(key))),
     });
-    Ok(Json(BatchAnswer {
-        results: results.collect(),
-    }))
+    let results = results.collect();
+    let json = serde_json::to_vec(&BatchAnswer { results });
+    let json = json.map_err(|_| internal("The answer cannot be written."))?;
+    let body = admission.answer(&held, json.into())?;
+    Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }
 
 /// Where a key is found by itself.
@@ -150,7 +154,8 @@ fn carry_out(
             let found = Found::read(desk, &operation.key, None)?;
             let value = found.value.ok_or_else(|| Stop::Refused(no_such_key()))?;
             let left = room.checked_sub(value.len());
-            let answer = "limits.maxOutputBytes of the whole answer";
+            let answer =
+                "limits.maxOutputBytes, and half of limits.maxRequestBytes, of the whole answer";
             room = left.ok_or_else(|| Stop::Refused(too_large("value", answer, room)))?;
             return Ok(ResultBody {
                 value: Some(Base64(value)),
