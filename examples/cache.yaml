@@ -29,6 +29,9 @@ spec:
   # Or Lru, Lfu, Arc, Sieve.
   #eviction: S3Fifo
 
+  # Keys expire sooner by up to so much of their time, so that what was written together is not missed together.
+  #ttlJitterPercent: 0
+
   # A key that is asked for so often in a second is a hot one, in the metrics.
   #hotKeyRequests: 1000
 

@@ -60,6 +60,9 @@
 - case: keys that are hot though nobody asks for them
   spec: { hotKeyRequests: 0 }
   error: hotKeyRequests must be at least 1
+- case: keys that may expire at once
+  spec: { ttlJitterPercent: 100 }
+  error: ttlJitterPercent must be 0 to 50
 - case: fewer replicas than none
   spec: { replicas: -1 }
   error: replicas must be 0 to 5

@@ -66,6 +66,12 @@ pub const HOT_KEY_REQUESTS: Rule = (
     "hotKeyRequests must be at least 1: so many requests a second for one key",
 );
 
+/// A key lives for half of its time at least.
+pub const TTL_JITTER: Rule = (
+    "self >= 0 && self <= 50",
+    "ttlJitterPercent must be 0 to 50: by so much of its time a key may expire sooner",
+);
+
 /// Else one value would push out all others.
 pub const VALUES_FIT: Rule = (
     "!isQuantity(self.memory) || quantity(self.memory).compareTo(quantity('32Mi')) < 0 \
@@ -153,6 +159,11 @@ pub struct CacheSpec {
     /// Which keys go when room is needed.
     #[serde(default)]
     pub eviction: Eviction,
+    /// By up to so many percent of its time to live a key expires sooner, by chance: what was written together is not missed
+    /// together. Not for caches that hold locks. A point in time (`EXAT`, `EXPIREAT`) is kept as it is.
+    #[serde(default)]
+    #[x_kube(validation = TTL_JITTER)]
+    pub ttl_jitter_percent: i32,
     /// From how many requests a second on a key counts as a hot one, in the metric `quorate_cache_hot_keys`. Members take a change
     /// over while they run.
     #[serde(default = "default_hot_key_requests")]
@@ -319,6 +330,7 @@ impl Default for CacheSpec {
             storage: default_storage(),
             memory: default_memory(),
             eviction: Eviction::default(),
+            ttl_jitter_percent: 0,
             hot_key_requests: default_hot_key_requests(),
             image: None,
             version: None,

@@ -110,6 +110,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         engine: quorate_cache_core::Settings {
             memory: settings.memory_bytes,
             eviction: settings.eviction.into(),
+            jitter_percent: settings.ttl_jitter_percent,
             seed: fastrand::u64(..),
             cluster: in_cluster,
             journal: in_cluster,

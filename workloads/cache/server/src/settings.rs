@@ -78,6 +78,9 @@ pub struct MemberSettings {
     /// Which keys go when room is needed
     #[arg(long, value_enum, default_value_t = Policy::S3Fifo)]
     pub eviction: Policy,
+    /// By up to so many percent of its time to live a key expires sooner
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..100))]
+    pub ttl_jitter_percent: u8,
     /// File with the number of requests a second from which on a key is a hot one; read again when it changes
     #[arg(long)]
     pub hot_key_requests_file: Option<PathBuf>,

@@ -19,6 +19,10 @@ pub(super) fn lines(valid: &ValidCache) -> String {
         let acknowledge = valid.acknowledge;
         let _ = writeln!(file, "mode: Cluster\nacknowledge: {acknowledge:?}");
     }
+    // Earlier builds do not know it.
+    if valid.ttl_jitter_percent > 0 {
+        let _ = writeln!(file, "ttlJitterPercent: {}", valid.ttl_jitter_percent);
+    }
     let numbers = serde_json::to_value(&*valid.limits).unwrap_or_default();
     for limit in LIMITS {
         let _ = writeln!(file, "{}: {}", limit.key(), numbers[limit.key()]);

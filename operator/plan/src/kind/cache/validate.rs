@@ -22,6 +22,7 @@ pub struct ValidCache {
     /// In bytes.
     pub(super) memory: u128,
     pub(super) eviction: Eviction,
+    pub(super) ttl_jitter_percent: i32,
     pub(super) hot_key_requests: i32,
     pub(super) limits: Checked<CacheLimits>,
     pub(super) auth: Option<Auth>,
@@ -80,6 +81,7 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         acknowledge: spec.replication.acknowledge,
         memory,
         eviction: spec.eviction,
+        ttl_jitter_percent: spec.ttl_jitter_percent,
         hot_key_requests: spec.hot_key_requests,
         limits: Checked::new(spec.limits.clone()),
         auth: spec.auth.clone(),

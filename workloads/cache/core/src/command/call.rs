@@ -18,6 +18,7 @@ pub(crate) struct Call<'a> {
     pub slow: &'a mut SlowLog,
     pub heat: &'a Heat,
     pub random: &'a mut fastrand::Rng,
+    pub jitter_percent: u8,
     pub password: Option<&'a [u8]>,
     pub in_cluster: bool,
     /// What it answers for.

@@ -31,24 +31,29 @@ impl Unit {
     }
 
     /// What a number of it is in milliseconds since the epoch, if that is a time.
-    fn since_epoch(self, number: i64, now: Millis) -> Option<i64> {
+    fn since_epoch(self, number: i64, call: &mut Call<'_>) -> Option<i64> {
         let millis = match self {
             Self::Seconds | Self::AtSeconds => number.checked_mul(1000)?,
             Self::Millis | Self::AtMillis => number,
         };
         match self {
-            Self::Seconds | Self::Millis => millis.checked_add(now as i64),
+            Self::Seconds | Self::Millis => {
+                let end = millis.checked_add(call.space.now as i64)?;
+                // Sooner, never later: no key is served after its time.
+                match millis / 100 * i64::from(call.jitter_percent) {
+                    most @ 1.. => Some(end - call.random.i64(0..=most)),
+                    _ => Some(end),
+                }
+            }
             Self::AtSeconds | Self::AtMillis => Some(millis),
         }
     }
 }
 
 /// The end of an entry that a command sets with its value: it has to lie behind the epoch.
-pub(super) fn end(call: &Call<'_>, at: usize, unit: Unit) -> Result<Millis, Refusal> {
+pub(super) fn end(call: &mut Call<'_>, at: usize, unit: Unit) -> Result<Millis, Refusal> {
     let number = call.integer(at)?;
-    let end = unit
-        .since_epoch(number, call.space.now)
-        .filter(|_| number > 0);
+    let end = unit.since_epoch(number, call).filter(|_| number > 0);
     end.map(|end| end as Millis)
         .ok_or(Refusal::ExpireTime(call.command.name))
 }
@@ -95,7 +100,7 @@ pub(super) fn expire(call: &mut Call<'_>) -> Done {
     };
     let now = call.space.now;
     let end = unit
-        .since_epoch(number, now)
+        .since_epoch(number, call)
         .ok_or(Refusal::ExpireTime(call.command.name))?;
     let key = call.key(1);
     let Some(place) = call.space.look(&key) else {

@@ -26,7 +26,7 @@ struct Options {
 }
 
 impl Options {
-    fn read(call: &Call<'_>, first: usize, is_set: bool) -> Result<Self, Refusal> {
+    fn read(call: &mut Call<'_>, first: usize, is_set: bool) -> Result<Self, Refusal> {
         let mut options = Self::default();
         let mut at = first;
         while at < call.args.len() {

@@ -94,3 +94,20 @@ fn the_token_of_one_primary_fills_nothing_at_the_next() {
     new.check(&[(&fill, "$-1")]);
     old.check(&[(&fill, "+OK")]);
 }
+
+#[test]
+fn jitter_shortens_times_to_live_and_leaves_points_in_time() {
+    let mut client = Client::new(Settings {
+        jitter_percent: 10,
+        ..Settings::default()
+    });
+    let at = format!("pexpireat a {}", client.now + 100_000);
+    for (request, least) in [("set a 1 ex 100", 90), ("pexpire a 100000", 90), (&at, 100)] {
+        let lives = (0..500).map(|_| {
+            client.ask(request);
+            client.ask("ttl a")[1..].parse().unwrap()
+        });
+        let lives: std::collections::BTreeSet<u32> = lives.collect();
+        assert_eq!(lives, (least..=100).collect(), "{request}");
+    }
+}

@@ -62,6 +62,8 @@ pub struct Settings {
     pub memory: u64,
     /// Who goes when there is no room.
     pub eviction: Eviction,
+    /// By up to so many percent of its time to live, less than 100, an entry expires sooner.
+    pub jitter_percent: u8,
     /// For hashes that no client can foresee, and for RANDOMKEY.
     pub seed: u64,
     /// Whether it is one of many: then it answers for the slots it was told to serve, and only database 0 exists.
@@ -77,6 +79,7 @@ impl Default for Settings {
         Self {
             memory: 64 << 20,
             eviction: Eviction::default(),
+            jitter_percent: 0,
             seed: 0,
             cluster: false,
             journal: false,
@@ -157,6 +160,7 @@ pub struct Engine {
     slow: SlowLog,
     heat: Heat,
     random: fastrand::Rng,
+    jitter_percent: u8,
     password: Option<Vec<u8>>,
     in_cluster: bool,
     served: Slots,
@@ -175,6 +179,7 @@ impl Engine {
             config,
             heat: Heat::default(),
             random: fastrand::Rng::with_seed(settings.seed),
+            jitter_percent: settings.jitter_percent,
             served: if settings.cluster {
                 Slots::none()
             } else {
@@ -331,6 +336,7 @@ impl Engine {
             slow: &mut self.slow,
             heat: &self.heat,
             random: &mut self.random,
+            jitter_percent: self.jitter_percent,
             password: self.password.as_deref(),
             in_cluster: self.in_cluster,
             served: &self.served,
