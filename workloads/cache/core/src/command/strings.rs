@@ -3,8 +3,8 @@
 use super::expiry::{self, Unit};
 use super::{Call, Refusal, Stop};
 use crate::Millis;
-use crate::engine::{Key, LONGEST, Unkept};
-use crate::memory::{Kind, Place};
+use crate::engine::LONGEST;
+use crate::memory::Kind;
 
 type Done = Result<(), Stop>;
 
@@ -185,6 +185,7 @@ pub(super) fn append(call: &mut Call<'_>) -> Done {
         Some(place) => {
             let end = call.entry(place).value().len();
             let length = checked_end(end, tail.len())?;
+            call.space.may_grow(end, length)?;
             if !tail.is_empty() {
                 call.space.splice(&key, place, end..end, tail)?;
             }
@@ -232,12 +233,6 @@ pub(super) fn getrange(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// An empty string that is about to be so long; none is left behind where it may not be.
-fn begin(call: &mut Call<'_>, key: &Key<'_>, length: usize) -> Result<Place, Unkept> {
-    call.space.may_grow(0, length)?;
-    call.space.set(key, b"", None)
-}
-
 pub(super) fn setrange(call: &mut Call<'_>) -> Done {
     let (key, bytes) = (call.key(1), call.word(3));
     let offset = usize::try_from(call.integer(2)?).map_err(|_| Refusal::Offset)?;
@@ -248,9 +243,10 @@ pub(super) fn setrange(call: &mut Call<'_>) -> Done {
         return Ok(());
     }
     let end = checked_end(offset, bytes.len())?;
+    call.space.may_grow(length, end)?;
     let place = match found {
         Some(place) => place,
-        None => begin(call, &key, end)?,
+        None => call.space.set(&key, b"", None)?,
     };
     call.space.splice(&key, place, offset..end, bytes)?;
     call.reply.integer(length.max(end) as i64);
@@ -284,9 +280,10 @@ pub(super) fn setbit(call: &mut Call<'_>) -> Done {
         b"1" => true,
         _ => return Err(Refusal::Bit.into()),
     };
+    call.space.may_grow(0, at + 1)?;
     let place = match call.look(&key, Kind::String)? {
         Some(place) => place,
-        None => begin(call, &key, at + 1)?,
+        None => call.space.set(&key, b"", None)?,
     };
     let old = call.entry(place).value().get(at).copied().unwrap_or(0);
     let new = if is_set { old | mask } else { old & !mask };

@@ -62,6 +62,15 @@ fn no_value_grows_beyond_its_limit() {
         ("hset h b 0123456789abc", refused),
         ("hgetall h", "*2 $1 a $1 1"),
     ]);
+    // What a large hash still has of fields that were replaced is no part of it.
+    client.engine.limit(10_000, usize::MAX);
+    for (length, reply) in [(9000, ":0"), (9001, ":0"), (9002, ":0"), (10_000, refused)] {
+        assert_eq!(
+            client.ask(&format!("hset h a {}", "v".repeat(length))),
+            reply
+        );
+    }
+    client.check(&[("hstrlen h a", ":9002")]);
 }
 
 #[test]

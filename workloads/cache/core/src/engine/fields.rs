@@ -159,13 +159,20 @@ impl Space {
         let found = self
             .field(key, place, name)
             .map(|field| (field.all, field.tail));
+        let replaced = found.as_ref().map_or(0, |(all, _)| all.len());
         if length <= SMALL {
+            self.may_grow(length, length - replaced + bytes.len())?;
             return match found {
                 Some((_, tail)) => Ok((false, self.splice(key, place, tail, &bytes[head..])?)),
                 None => Ok((true, self.splice(key, place, length..length, &bytes)?)),
             };
         }
         let mut known = self.know(key, place);
+        let live = length - known.dead;
+        if let Err(refusal) = self.may_grow(live, live - replaced + bytes.len()) {
+            self.large.keep(known);
+            return Err(refusal);
+        }
         let place = match &found {
             Some((_, tail)) if tail.len() == bytes.len() - head => {
                 self.splice(key, place, tail.clone(), &bytes[head..])?

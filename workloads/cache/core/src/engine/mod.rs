@@ -374,12 +374,9 @@ impl Engine {
     pub fn apply(&mut self, frame: crate::change::Frame<'_>, now: Millis) -> Result<(), Damaged> {
         self.space.now = now;
         let was_on = self.space.journal.pause();
-        // While members are given another limit, what one of them has let in holds for all.
-        let longest = std::mem::replace(&mut self.space.longest, LONGEST);
         let applied = frame
             .changes()
             .try_for_each(|change| self.space.take_over(change?));
-        self.space.longest = longest;
         self.space.journal.resume(was_on);
         applied
     }

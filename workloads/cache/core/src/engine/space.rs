@@ -242,7 +242,6 @@ impl Space {
         if length > LONGEST {
             return Err(Unkept::LongValue);
         }
-        self.may_grow(old, length)?;
         let size = entry.size() - old + length;
         let evicted = self.statistics.evicted;
         let place = if self.pages.suits(place, size) {
