@@ -1,8 +1,10 @@
 """Clients that others wrote (redis-py) on a cluster, until standard input ends.
 
-Each writes rising numbers to keys of its own, and remembers the last that was acknowledged. Again and again a line says how many
-writes were acknowledged so far, and for how long at most a key was without one, of those that had one since the line before. In the
-end all keys are read, and the verdict is a line of JSON.
+Each writes rising numbers to keys of its own, and remembers the last that was acknowledged. Each write is told what it replaces:
+else it would hide that the one before was lost.
+
+Again and again a line says how many writes were acknowledged so far, and for how long at most a key was without one, of those that
+had one since the line before. In the end all keys are read, and the verdict is a line of JSON.
 
     clients.py SECONDS HOST:PORT...
 
@@ -57,6 +59,7 @@ class Client(threading.Thread):
         super().__init__(daemon=True)
         self.keys = [f"client-{name}-{key}" for key in range(KEYS)]
         self.sent, self.acknowledged = {}, {}
+        self.lost, self.invented = [], []
 
     def run(self):
         client, number, served = connect(), 0, time.monotonic()
@@ -65,7 +68,7 @@ class Client(threading.Thread):
             key = self.keys[number % KEYS]
             self.sent[key] = number
             try:
-                client.set(key, number)
+                replaced = client.set(key, number, get=True)
             except FAILURES as failure:
                 time.sleep(0.005)
                 # It may know nobody any more but members that are gone, or have failed to learn who is there.
@@ -74,19 +77,25 @@ class Client(threading.Thread):
                     client, served = connect(), time.monotonic()
                 continue
             served = time.monotonic()
+            self.check(key, replaced)
             self.acknowledged[key] = number
             count.add(key)
             if REST:
                 time.sleep(REST)
 
+    def check(self, key, value):
+        found, acknowledged = int(value or 0), self.acknowledged.get(key, 0)
+        if found < acknowledged:
+            self.lost.append([key, acknowledged, found])
+        if found > self.sent[key]:
+            self.invented.append([key, self.sent[key], found])
+
     def judge(self, reader, verdict):
         verdict["keys"] += len(self.acknowledged)
-        for key, acknowledged in self.acknowledged.items():
-            found = int(reader.get(key) or 0)
-            if found < acknowledged:
-                verdict["lost"].append([key, acknowledged, found])
-            if found > self.sent[key]:
-                verdict["invented"].append([key, self.sent[key], found])
+        for key in self.acknowledged:
+            self.check(key, reader.get(key))
+        verdict["lost"] += self.lost
+        verdict["invented"] += self.invented
 
 
 def report():
