@@ -1,7 +1,7 @@
 //! A cluster whose primaries are killed under its clients.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Expect, signal};
+use quorate_world::{Expect, Member, signal};
 use rustix::process::Signal;
 
 use super::{Cache, DEADLINE, KIND};
@@ -18,12 +18,10 @@ fn killed_primaries_are_succeeded_and_nothing_acknowledged_is_lost() -> Result<(
     redis_cli_finds_every_key(&cache, &endpoint)?;
     let load = cache.load()?;
     for shard in 0..2 {
-        let (name, pid) = primary(&cache, shard)?;
+        let Member { name, pid, .. } = primary(&cache, shard)?;
         load.window(&format!("primary {name} killed"), Expect::Service, || {
             signal(pid, Signal::KILL)?;
-            cache.up.wait("another is the primary", DEADLINE, || {
-                Ok(primary(&cache, shard)?.0 != name)
-            })?;
+            wait_succeeded(&cache, shard, &name)?;
             cache.up.wait_ready(KIND, "demo", DEADLINE)
         })?;
     }
@@ -51,8 +49,16 @@ fn redis_cli_finds_every_key(cache: &Cache, endpoint: &str) -> Result<()> {
     Ok(())
 }
 
-/// The pod that is a shard's primary, and its process.
-fn primary(cache: &Cache, shard: u32) -> Result<(String, i32)> {
+pub(super) fn wait_succeeded(cache: &Cache, shard: u32, name: &str) -> Result<()> {
+    cache.up.wait("another is the primary", DEADLINE, || {
+        Ok(primaries(cache, shard)?
+            .iter()
+            .any(|primary| primary != name))
+    })
+}
+
+/// Who says to be a shard's primary: one that is cut off does not hear of the next.
+fn primaries(cache: &Cache, shard: u32) -> Result<Vec<String>> {
     let resource = cache.up.get(KIND, "demo")?;
     let role = format!("Primary of {shard}");
     let members = resource["status"]["members"]
@@ -60,14 +66,16 @@ fn primary(cache: &Cache, shard: u32) -> Result<(String, i32)> {
         .context("members")?;
     let found = members
         .iter()
-        .find(|member| member["role"] == role.as_str());
-    let name = found
-        .and_then(|member| member["name"].as_str())
-        .context(role)?;
-    let member = cache
-        .up
-        .members()?
-        .into_iter()
-        .find(|member| member.name == name);
-    Ok((name.to_owned(), member.context("its process")?.pid))
+        .filter(|member| member["role"] == role.as_str());
+    Ok(found
+        .filter_map(|member| member["name"].as_str().map(str::to_owned))
+        .collect())
+}
+
+pub(super) fn primary(cache: &Cache, shard: u32) -> Result<Member> {
+    let names = primaries(cache, shard)?;
+    let mut members = cache.up.members()?.into_iter();
+    members
+        .find(|member| names.contains(&member.name))
+        .context("a primary")
 }

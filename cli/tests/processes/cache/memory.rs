@@ -9,7 +9,7 @@ use fastrand::Rng;
 use quorate_world::soaks;
 use serde_json::json;
 
-use super::{Cache, KIND, path};
+use super::{Cache, KIND};
 use crate::turn::turn;
 
 const MEGABYTES: u64 = 384;
@@ -106,15 +106,8 @@ impl Client {
 #[test]
 fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
     let _turn = turn();
-    let folder = tempfile::tempdir()?;
-    let resource = json!({
-        "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
-        "metadata": { "name": "demo", "namespace": "default" },
-        "spec": { "shards": LOADS.len(), "memory": format!("{MEGABYTES}Mi") },
-    });
-    let file = folder.path().join("members.yaml");
-    std::fs::write(&file, resource.to_string())?;
-    let cache = Cache::start(path(&file)?, folder)?;
+    let spec = json!({ "shards": LOADS.len(), "memory": format!("{MEGABYTES}Mi") });
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
     let (members, endpoints) = (cache.up.members()?, cache.up.endpoints(KIND, "demo")?);
     ensure!(members.len() == LOADS.len() && endpoints.len() == LOADS.len());
     let begun = Instant::now();

@@ -1,6 +1,7 @@
 //! A Cache: what `up` tells people to try works as it is told, with Redis' own programs.
 
 mod failover;
+mod faults;
 mod memory;
 mod scale;
 mod suites;
@@ -12,7 +13,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_world::cache::Clients;
 use quorate_world::{Load, Up, certificates};
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::paste::paste;
@@ -39,15 +40,12 @@ impl Cache {
 
     /// A cluster of so many shards, each with a replica that acknowledges.
     fn of_shards(shards: u32) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let resource = json!({
-            "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
-            "metadata": { "name": "demo", "namespace": "default" },
-            "spec": { "mode": "Cluster", "shards": shards, "replicas": 1, "replication": { "acknowledge": "Replica" } },
-        });
-        let file = folder.path().join("cluster.yaml");
-        std::fs::write(&file, resource.to_string())?;
-        Self::start(path(&file)?, folder)
+        let spec = json!({ "mode": "Cluster", "shards": shards, "replicas": 1, "replication": { "acknowledge": "Replica" } });
+        Self::of(&spec, tempfile::tempdir()?)
+    }
+
+    fn of(spec: &Value, folder: TempDir) -> Result<Self> {
+        Self::start(&manifest(spec, &folder)?, folder)
     }
 
     /// Clients that write all the time.
@@ -155,6 +153,17 @@ fn nobody_else_is_served(mode: &str, shards: u32) -> Result<()> {
     let said = cache.paste(&[&without])?;
     ensure!(said.contains("NOAUTH"), "{said}");
     Ok(())
+}
+
+/// A file with a resource of this spec.
+fn manifest(spec: &Value, folder: &TempDir) -> Result<String> {
+    let resource = json!({
+        "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",
+        "metadata": { "name": "demo", "namespace": "default" }, "spec": spec,
+    });
+    let file = folder.path().join("cache.yaml");
+    std::fs::write(&file, resource.to_string())?;
+    path(&file).map(str::to_owned)
 }
 
 fn path(file: &Path) -> Result<&str> {

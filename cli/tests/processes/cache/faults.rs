@@ -1,0 +1,134 @@
+//! One shard of three members under the faults that are no kill: whatever is acknowledged meanwhile is so by who took over.
+
+use anyhow::{Context, Result, ensure};
+use quorate_world::{Crash, Cut, Expect, Forgetful, Load, signal};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::failover::{primary, wait_succeeded};
+use super::{Cache, DEADLINE, KIND, manifest};
+use crate::turn::turn;
+
+const CAPACITY_BYTES: u64 = 4 << 30;
+
+fn spec(acknowledge: &str) -> Value {
+    json!({ "mode": "Cluster", "replicas": 2, "replication": { "acknowledge": acknowledge } })
+}
+
+#[test]
+#[ignore = "it takes a minute: make soak PART=processes"]
+fn what_replicas_acknowledged_outlives_a_pause_a_cut_and_an_upgrade() -> Result<()> {
+    let _turn = turn();
+    let cache = Cache::of(&spec("Replica"), tempfile::tempdir()?)?;
+    let load = cache.load()?;
+    let stopped = primary(&cache, 0)?;
+    load.window("primary stopped", Expect::Service, || {
+        signal(stopped.pid, Signal::STOP)?;
+        let served =
+            wait_succeeded(&cache, 0, &stopped.name).and_then(|()| load.wait_served_meanwhile());
+        signal(stopped.pid, Signal::CONT)?;
+        served?;
+        cache.up.wait_ready(KIND, "demo", DEADLINE)
+    })?;
+    cut_off(&cache, &load)?;
+    upgrade(&cache, &load, spec("Replica"))?;
+    cache.judge(load)
+}
+
+/// It also shows that the clients' judge sees a loss.
+#[test]
+#[ignore = "it takes a minute: make soak PART=processes"]
+fn what_a_primary_acknowledged_outlives_an_upgrade_and_not_a_cut() -> Result<()> {
+    let _turn = turn();
+    let cache = Cache::of(&spec("Primary"), tempfile::tempdir()?)?;
+    let load = cache.load()?;
+    upgrade(&cache, &load, spec("Primary"))?;
+    cache.judge(load)?;
+
+    ensure!(ask(&cache, "flushall\nset kept 1\nwait 2 0")? == "OK\nOK\n2\n");
+    let load = cache.load()?;
+    cut_off(&cache, &load)?;
+    let verdict = cache.judge(load).err().context("nothing was lost")?;
+    let verdict: Value = serde_json::from_str(&verdict.to_string()).context(verdict)?;
+    let lost = verdict["lost"].as_array().map_or(0, Vec::len);
+    ensure!(lost > 0 && verdict["invented"] == json!([]), "{verdict}");
+    println!("cache: {lost} keys lost writes that no replica had");
+    ensure!(ask(&cache, "get kept")? == "1\n");
+    Ok(())
+}
+
+#[test]
+#[ignore = "it takes a minute: make soak PART=processes"]
+fn a_cache_serves_on_full_disks_and_begins_empty_after_a_loss_of_power() -> Result<()> {
+    let _turn = turn();
+    let folder = tempfile::tempdir()?;
+    let disk = Forgetful::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
+    let cache = Cache::of(&spec("Replica"), folder)?;
+    let load = cache.load()?;
+    load.window("no space on any disk", Expect::Service, || {
+        disk.set_capacity(0);
+        load.wait_served_meanwhile()
+    })?;
+    let killed = [primary(&cache, 0)?];
+    load.window("primary killed, then space again", Expect::Outage, || {
+        signal(killed[0].pid, Signal::KILL)?;
+        cache.up.wait_restarted(&killed, DEADLINE)?;
+        disk.set_capacity(CAPACITY_BYTES);
+        wait_succeeded(&cache, 0, &killed[0].name)?;
+        cache.up.wait_ready(KIND, "demo", DEADLINE)
+    })?;
+    cache.judge(load)?;
+
+    let load = cache.load()?;
+    for crash in [Crash::Lose, Crash::Tear(7)] {
+        cache.up.wait("a write", DEADLINE, || {
+            Ok(ask(&cache, "set before 1")? == "OK\n")
+        })?;
+        load.window(&format!("power lost ({crash:?})"), Expect::Outage, || {
+            cache.up.lose_power(&disk, crash, DEADLINE)?;
+            cache.up.wait_ready(KIND, "demo", DEADLINE)
+        })?;
+        cache.up.wait("it is gone", DEADLINE, || {
+            Ok(ask(&cache, "exists before")? == "0\n")
+        })?;
+    }
+    Ok(())
+}
+
+/// From the other members; its clients still reach it.
+fn cut_off(cache: &Cache, load: &Load) -> Result<()> {
+    let old = primary(cache, 0)?;
+    let all = cache.up.members()?.into_iter().map(|member| member.address);
+    let others: Vec<_> = all.filter(|address| *address != old.address).collect();
+    load.window("primary cut off", Expect::Service, || {
+        let cut = Cut::between(old.address, &others)?;
+        wait_succeeded(cache, 0, &old.name)?;
+        load.wait_served_meanwhile()?;
+        cut.heal()?;
+        cache.up.wait_ready(KIND, "demo", DEADLINE)
+    })?;
+    Ok(())
+}
+
+/// To a revision that can be told from the one before.
+fn upgrade(cache: &Cache, load: &Load, mut spec: Value) -> Result<()> {
+    spec["ttlJitterPercent"] = json!(50);
+    let old = cache.up.members()?;
+    load.window("upgraded", Expect::Service, || {
+        cache
+            .up
+            .run(&["apply", "-f", &manifest(&spec, &cache.folder)?])?;
+        cache.up.wait_restarted(&old, DEADLINE)?;
+        cache.up.wait_ready(KIND, "demo", DEADLINE)
+    })?;
+    cache.up.wait("a key lives a tenth less", DEADLINE, || {
+        let said = ask(cache, "set life 1 ex 10000\nttl life")?;
+        Ok((4900..9000).contains(&said.trim_start_matches("OK").trim().parse::<u32>()?))
+    })
+}
+
+/// What the primary says to these lines.
+fn ask(cache: &Cache, lines: &str) -> Result<String> {
+    let host = primary(cache, 0)?.address;
+    cache.paste(&[&format!("echo '{lines}' | timeout 60 redis-cli -h {host}")])
+}
