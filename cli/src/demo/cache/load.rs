@@ -27,6 +27,25 @@ pub(super) struct Load {
 struct Seen {
     writes: u64,
     keys: BTreeMap<String, Key>,
+    lost: Vec<String>,
+    invented: Vec<String>,
+}
+
+impl Seen {
+    /// Holds what a key was found to have against what was written to it.
+    fn check(&mut self, name: &str, found: i64) {
+        let Some(key) = self.keys.get(name) else {
+            return;
+        };
+        if found < key.acknowledged {
+            self.lost
+                .push(format!("{name} has {found}, not {}", key.acknowledged));
+        }
+        if found > key.sent {
+            self.invented
+                .push(format!("{name} has {found}, not {}", key.sent));
+        }
+    }
 }
 
 struct Key {
@@ -109,26 +128,21 @@ impl Load {
     pub async fn judge(mut self, scene: &Scene) -> anyhow::Result<[Claim; 2]> {
         self.clients.shutdown().await;
         let mut reader = Client::new(std::mem::take(&mut self.members));
-        let (mut lost, mut invented) = (Vec::new(), Vec::new());
-        let seen = std::mem::take(&mut *self.seen());
-        for (name, key) in &seen.keys {
+        let mut seen = std::mem::take(&mut *self.seen());
+        let names: Vec<String> = seen.keys.keys().cloned().collect();
+        for name in &names {
             let read = async || {
                 let answer = reader.ask(&["GET", name]).await?;
                 Ok(Some(answer.integer().unwrap_or_default()))
             };
             let found = scene.wait("every key is read", read).await?;
-            if found < key.acknowledged {
-                lost.push(format!("{name} has {found}, not {}", key.acknowledged));
-            }
-            if found > key.sent {
-                invented.push(format!("{name} has {found}, not {}", key.sent));
-            }
+            seen.check(name, found);
         }
         let (writes, keys) = (seen.writes, seen.keys.len());
         let none_lost = format!("none of {writes} acknowledged writes to {keys} keys is lost");
         Ok([
-            Claim::but(none_lost, &lost),
-            Claim::but("nothing is read that was never written", &invented),
+            Claim::but(none_lost, &seen.lost),
+            Claim::but("nothing is read that was never written", &seen.invented),
         ])
     }
 }
@@ -154,15 +168,13 @@ async fn write(client_number: usize, mut client: Client, seen: Arc<Mutex<Seen>>)
             .entry(key.clone())
             .or_insert_with(Key::new)
             .sent = number;
-        if client
-            .ask(&["SET", &key, &number.to_string()])
-            .await
-            .is_err()
-        {
+        // It is told what it replaces: else it would hide that the write before was lost.
+        let Ok(replaced) = client.ask(&["SET", &key, &number.to_string(), "GET"]).await else {
             sleep(PAUSE).await;
             continue;
-        }
+        };
         let mut seen = lock(&seen);
+        seen.check(&key, replaced.integer().unwrap_or_default());
         seen.writes += 1;
         let holder = client.holder(&key).unwrap_or_default();
         if let Some(key) = seen.keys.get_mut(&key) {
