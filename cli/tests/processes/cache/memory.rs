@@ -138,6 +138,27 @@ fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
     })
 }
 
+#[test]
+#[ignore = "it moves gigabytes: make soak PART=processes"]
+fn what_waits_for_replicas_is_part_of_the_memory() -> Result<()> {
+    let _turn = turn();
+    let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": format!("{MEGABYTES}Mi") });
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
+    let host = super::failover::primary(&cache, 0)?.address;
+    for load in ["-d 4000 -n 150000 -P 1000", "-d 1000000 -n 600"] {
+        let load =
+            format!("timeout 120 redis-benchmark -h {host} -t set -r 10000000 -c 20 --csv {load}");
+        let said = cache.paste(&[&load])?;
+        ensure!(said.contains("\"SET\""), "{said}");
+    }
+    for member in cache.up.members()? {
+        let most = most_megabytes(member.pid)?;
+        println!("cache: {}: {most} MB at most, of {MEGABYTES}", member.name);
+        ensure!(most * 100 <= MEGABYTES * MOST_PERCENT, "{most} MB");
+    }
+    Ok(())
+}
+
 /// The most that was ever resident of a process.
 fn most_megabytes(pid: i32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;

@@ -135,6 +135,8 @@ impl Journal {
     /// Forgets what was taken over.
     pub fn clear(&mut self) {
         self.bytes.clear();
+        // What a large value needed is not kept for ever.
+        self.bytes.shrink_to(2 << 20);
         self.touched.clear();
     }
 

@@ -43,6 +43,8 @@ pub struct Seat {
     effects: Vec<Effect>,
     /// Connections whose replies may not leave yet.
     waiting: Vec<Waker>,
+    /// See [`Node::is_ahead`]; as of the latest write or round.
+    is_ahead: bool,
     /// Told when somebody wrote: the round is to be ended.
     pub round: Rc<Notify>,
 }
@@ -64,6 +66,7 @@ impl Seat {
             standing,
             effects: Vec::new(),
             waiting: Vec::new(),
+            is_ahead: false,
             round: Rc::default(),
         }
     }
@@ -112,6 +115,11 @@ impl Seat {
             }
         }
         self.publish();
+        if self.is_ahead {
+            // Whoever comes first may take all the room that there is: it is not always the same.
+            fastrand::shuffle(&mut self.waiting);
+        }
+        self.is_ahead = self.node.is_ahead(self.clock.now());
         self.waiting.drain(..).for_each(Waker::wake);
     }
 
@@ -196,6 +204,7 @@ impl Seat {
         let wrote = self.node.offset() != before;
         if wrote {
             self.round.notify_one();
+            self.is_ahead = self.node.is_ahead(self.clock.now());
         }
         (barrier, wrote)
     }
@@ -215,6 +224,11 @@ impl Seat {
     /// Nobody can tell.
     pub fn written_by(&self, wrote: Barrier) -> Result<usize, Uncounted> {
         self.node.written_by(wrote, self.clock.now())
+    }
+
+    /// Whether writes are to wait for the replicas.
+    pub fn is_ahead(&self) -> bool {
+        self.is_ahead
     }
 
     /// Wakes `cx` when others may have gone on.

@@ -38,6 +38,8 @@ pub struct Connection {
     input: Vec<u8>,
     /// Whether there may be whole requests in it.
     is_behind: bool,
+    /// Whether the first of them waits for the replicas.
+    is_early: bool,
     /// The request before them, if that is a WAIT.
     waiting: Option<Waiting>,
     /// What the latest replies rest on: they leave when it holds.
@@ -61,6 +63,7 @@ impl Connection {
             parser,
             input: Vec::new(),
             is_behind: false,
+            is_early: false,
             waiting: None,
             barrier: Barrier::default(),
             output: Vec::new(),
@@ -89,6 +92,9 @@ impl Connection {
             if self.waiting.is_some() {
                 ready!(self.poll_wait(cx, shard))?;
             } else if self.is_behind {
+                if self.is_early {
+                    ready!(shard.poll_replicas(cx));
+                }
                 let input = std::mem::take(&mut self.input);
                 let taken = self.answer(shard, &input);
                 self.keep(input, taken);
@@ -180,7 +186,7 @@ impl Connection {
         let mut begun = came;
         self.client.seen.set(now);
         let session = &mut *self.client.session.borrow_mut();
-        self.is_behind = false;
+        (self.is_behind, self.is_early) = (false, false);
         let mut scouted = 0;
         while !self.ends && self.waiting.is_none() {
             if shard.output.len() >= ENOUGH {
@@ -195,6 +201,10 @@ impl Connection {
                         scouted = at + shard.scout.look(&shard.engine, session, rest);
                     }
                     let args = self.parser.args(rest);
+                    if requests::is_early(shard, args) {
+                        (self.is_behind, self.is_early) = (true, true);
+                        break;
+                    }
                     if !args.is_empty() {
                         let was_known = session.is_known;
                         let answered =

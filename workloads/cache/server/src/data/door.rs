@@ -105,6 +105,8 @@ impl Errands {
     pub async fn run(mut self, shard: Rc<RefCell<Shard>>) {
         let client = Client::beside(now());
         while let Some(errand) = self.0.recv().await {
+            // Nobody knows before whether it writes.
+            poll_fn(|cx| shard.borrow_mut().poll_replicas(cx)).await;
             let (told, barrier) = {
                 let shard = &mut *shard.borrow_mut();
                 let begun = Instant::now();

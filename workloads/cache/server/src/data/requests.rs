@@ -88,6 +88,12 @@ pub fn answer(
     answered
 }
 
+/// Whether a request has to wait until replicas have taken what was written before.
+pub fn is_early(shard: &Shard, args: Args<'_>) -> bool {
+    shard.seat.as_ref().is_some_and(|seat| seat.is_ahead())
+        && args.get(0).and_then(command::find).is_some_and(may_write)
+}
+
 fn is_of_http(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"POST") || name.eq_ignore_ascii_case(b"Host:")
 }

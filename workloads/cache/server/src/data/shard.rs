@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use quorate_cache_core::{DATABASES, Engine, Millis, Scout, Session, Settings};
@@ -110,6 +111,17 @@ impl Shard {
     /// Whether there are more clients than may be.
     pub fn is_full(&self) -> bool {
         self.clients.len() > self.limits.clients
+    }
+
+    /// Waits until replicas can take more writes.
+    pub fn poll_replicas(&mut self, cx: &Context<'_>) -> Poll<()> {
+        match &mut self.seat {
+            Some(seat) if seat.is_ahead() => {
+                seat.wake_later(cx);
+                Poll::Pending
+            }
+            _ => Poll::Ready(()),
+        }
     }
 
     pub fn reply(&mut self, session: &Session) -> Reply<'_> {

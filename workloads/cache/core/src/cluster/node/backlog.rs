@@ -1,15 +1,17 @@
-//! The latest part of a shard's history, in the pieces in which it was sent. They are shared with what is on its way to
-//! replicas, never copied.
+//! The latest part of a shard's history, in the pieces in which it was sent.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::cluster::bus::MAX_FRAME;
 use crate::slot::{SLOTS, Slots};
 
-/// A piece that a command would make longer than this ends before it: the longest message holds every piece.
-const FULL: usize = MAX_FRAME / 2;
+/// A piece that a command would make longer than this ends before it: each is copied for each replica, and kept or dropped whole.
+const FULL: usize = 256 << 10;
+/// What a piece takes besides its bytes: of one small write that is ten times as much.
+const OVERHEAD: u64 = 256;
+/// What pieces may take so, however small the limit.
+const LEAST_OVERHEAD: u64 = 1 << 20;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -19,6 +21,9 @@ pub(super) struct Backlog {
     end: u64,
     held: u64,
     limit: u64,
+    /// Where the latest piece begins that is more than full, and its length. It is kept beyond the limit: one large value must not
+    /// push out what replicas are still to get.
+    large: Option<(u64, u64)>,
     changes: Option<Changes>,
 }
 
@@ -50,7 +55,16 @@ impl Backlog {
             .changes
             .as_ref()
             .map_or(0, |changes| changes.latest.len() * 8);
-        self.held + (self.open.len() + changes) as u64
+        self.held + self.overhead() + (self.open.len() + changes) as u64
+    }
+
+    fn overhead(&self) -> u64 {
+        self.pieces.len() as u64 * OVERHEAD
+    }
+
+    fn is_too_long(&self) -> bool {
+        let large = self.large.map_or(0, |(_, length)| length);
+        self.held > self.limit + large || self.overhead() > self.limit.max(LEAST_OVERHEAD)
     }
 
     /// Notes from now on which slots change, or no more.
@@ -91,7 +105,7 @@ impl Backlog {
     /// Ends a piece: only then can it be sent.
     pub fn seal(&mut self) {
         if !self.open.is_empty() {
-            let piece = std::mem::take(&mut self.open).into();
+            let piece = std::mem::take(&mut self.open).into_boxed_slice().into();
             self.keep(piece);
         }
     }
@@ -103,13 +117,19 @@ impl Backlog {
     }
 
     fn keep(&mut self, piece: Bytes) {
-        self.held += piece.len() as u64;
-        self.pieces
-            .push_back((self.end - piece.len() as u64, piece));
+        let length = piece.len() as u64;
+        self.held += length;
+        if piece.len() > FULL {
+            self.large = Some((self.end - length, length));
+        }
+        self.pieces.push_back((self.end - length, piece));
         // The latest stays, however long it is: it was not sent yet.
-        while self.held > self.limit && self.pieces.len() > 1 {
-            let oldest = self.pieces.pop_front();
-            self.held -= oldest.map_or(0, |(_, piece)| piece.len() as u64);
+        while self.is_too_long()
+            && self.pieces.len() > 1
+            && let Some((start, oldest)) = self.pieces.pop_front()
+        {
+            self.held -= oldest.len() as u64;
+            self.large.take_if(|(large, _)| *large == start);
         }
     }
 
@@ -145,7 +165,19 @@ mod tests {
         assert!(backlog.reaches(100) && backlog.reaches(103) && !backlog.reaches(101));
         backlog.push(Bytes::from_static(b"i"));
         assert!(!backlog.reaches(100) && backlog.reaches(103) && backlog.reaches(109));
-        assert_eq!((backlog.end(), backlog.held()), (109, 6));
+        assert_eq!((backlog.end(), backlog.held()), (109, 6 + 2 * OVERHEAD));
+    }
+
+    #[test]
+    fn one_large_piece_pushes_out_nothing_and_many_small_ones_do() {
+        let mut backlog = Backlog::new(1 << 20);
+        backlog.write(b"a", &[]);
+        backlog.write(&vec![0; 4 << 20], &[]);
+        backlog.write(b"b", &[]);
+        backlog.seal();
+        assert!(backlog.reaches(0) && backlog.reaches(1));
+        (0..100_000).for_each(|_| backlog.push(Bytes::from_static(b"c")));
+        assert!(backlog.held() < 2 << 20);
     }
 
     #[test]

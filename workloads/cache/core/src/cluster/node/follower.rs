@@ -19,6 +19,8 @@ use crate::slot::Slots;
 
 /// How many pieces may be on their way to a replica.
 const WINDOW: usize = 16;
+/// No other follows while they have so many bytes: each waits as a copy for a replica that is slow.
+const WINDOW_BYTES: usize = 2 << 20;
 
 /// See the module.
 #[derive(Debug)]
@@ -32,9 +34,9 @@ pub(super) struct Follower {
     stage: Standing,
     /// Up to where the history was sent.
     sent: u64,
-    /// The next piece's number, and what the replica holds after each that is on its way.
+    /// The next piece's number, and what the replica holds after each that is on its way, with its bytes.
     number: u64,
-    on_way: VecDeque<Option<u64>>,
+    on_way: VecDeque<(Option<u64>, usize)>,
     holds: Option<u64>,
     fed: Duration,
 }
@@ -107,11 +109,16 @@ impl Follower {
         heard && self.holds.is_some()
     }
 
+    /// Up to where the history was sent.
+    pub fn sent(&self) -> u64 {
+        self.sent
+    }
+
     /// It has all pieces before `next`.
     pub fn acknowledged(&mut self, next: u64, now: Duration) {
         self.heard = Some(now);
         while self.number - (self.on_way.len() as u64) < next {
-            let Some(holds) = self.on_way.pop_front() else {
+            let Some((holds, _)) = self.on_way.pop_front() else {
                 return;
             };
             self.holds = holds;
@@ -130,7 +137,7 @@ impl Follower {
         if self.heard.is_none() {
             return;
         }
-        while self.on_way.len() < WINDOW {
+        while self.has_room() {
             let idle = source.now >= self.fed + source.idle;
             let piece = match self.next(source, data, spared) {
                 Some(piece) => piece,
@@ -139,6 +146,11 @@ impl Follower {
             };
             self.send(source, piece, out);
         }
+    }
+
+    fn has_room(&self) -> bool {
+        let bytes: usize = self.on_way.iter().map(|(_, bytes)| bytes).sum();
+        self.on_way.len() < WINDOW && bytes < WINDOW_BYTES
     }
 
     fn next(&mut self, source: &Source<'_>, data: &mut Data<'_>, spared: bool) -> Option<Piece> {
@@ -209,12 +221,16 @@ impl Follower {
         };
         self.stage = Standing::Parted(Some(rest));
         self.holds = None;
-        self.on_way.iter_mut().for_each(|holds| *holds = None);
+        self.on_way.iter_mut().for_each(|(holds, _)| *holds = None);
     }
 
     fn send(&mut self, source: &Source<'_>, piece: Piece, out: &mut Vec<Effect>) {
         let whole = matches!(self.stage, Standing::Resumes | Standing::Follows);
-        self.on_way.push_back(whole.then_some(self.sent));
+        let bytes = match &piece {
+            Piece::Frames(frames) | Piece::Copy(frames) => frames.len(),
+            _ => 0,
+        };
+        self.on_way.push_back((whole.then_some(self.sent), bytes));
         let feed = Stream::Feed {
             to: self.id.incarnation,
             epoch: source.history.epoch,

@@ -388,6 +388,14 @@ impl Node {
         }
     }
 
+    /// Whether writes are to wait, since half of the backlog is not sent yet: more would leave a replica behind that is well.
+    pub fn is_ahead(&self, now: Duration) -> bool {
+        let half = self.offset().saturating_sub(self.settings.backlog / 2);
+        self.primary
+            .as_ref()
+            .is_some_and(|primary| primary.owes(half, now))
+    }
+
     /// A command was executed: takes over what it wrote, and says what its reply rests on. That is the lease, and of
     /// what was written its own: a reader may see what is not acknowledged yet.
     pub fn executed(&mut self, data: &mut Data<'_>) -> Barrier {

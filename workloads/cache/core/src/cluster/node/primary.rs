@@ -234,6 +234,12 @@ impl Primary {
         self.followers.values().filter(holds).count()
     }
 
+    /// Whether a replica that goes on was not sent everything before an offset.
+    pub fn owes(&self, end: u64, now: Duration) -> bool {
+        let mut followers = self.followers.values();
+        followers.any(|follower| follower.sent() < end && follower.is_well(now, self.silence))
+    }
+
     pub fn replicas(&self) -> impl Iterator<Item = (&Name, u64)> {
         let followers = self.followers.iter();
         followers.map(|(name, follower)| (name, follower.holds().unwrap_or(0)))
