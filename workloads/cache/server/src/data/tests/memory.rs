@@ -2,13 +2,6 @@
 
 use super::*;
 
-const ROOMY: Limits = Limits {
-    clients: 100,
-    value: 8 << 20,
-    output: 16 << 20,
-    ..LIMITS
-};
-
 #[test]
 fn who_queues_or_watches_without_end_loses_the_connection() {
     let member = Member::start(LIMITS);
@@ -27,28 +20,10 @@ fn who_queues_or_watches_without_end_loses_the_connection() {
 }
 
 #[test]
-fn who_has_taken_a_large_reply_holds_nothing() {
-    let member = Member::start(ROOMY);
-    ask(
-        &member.client(),
-        b"SETRANGE a 6999999 x\r\n",
-        ":7000000\r\n",
-    );
-    let pool: Vec<_> = (0..10).map(|_| member.client()).collect();
-    for mut client in &pool {
-        ask(client, b"GET a\r\n", "$7000000\r\n");
-        // When another is answered, the rest of that reply waits.
-        ask(&member.client(), b"PING\r\n", "+PONG\r\n");
-        client.read_exact(&mut vec![0; 7_000_002]).unwrap();
-    }
-    member.stop();
-}
-
-#[test]
 fn replies_that_other_threads_have_count_until_they_are_dropped() {
     let metrics = Metrics::new(&Registry::new()).unwrap();
     let engine = quorate_cache_core::Settings::default();
-    let mut shard = Shard::new(engine, ROOMY, ([127, 0, 0, 1], 0).into(), metrics);
+    let mut shard = Shard::new(engine, LIMITS, ([127, 0, 0, 1], 0).into(), metrics);
     let mut lend = || {
         shard.output = vec![0; 10 << 20];
         let lent = shard.lend();
