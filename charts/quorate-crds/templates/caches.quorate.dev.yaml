@@ -159,7 +159,7 @@ spec:
                       rule: self >= 65536 && self <= 1073741824
                   maxValueBytes:
                     default: 8388608
-                    description: The largest value, in bytes.
+                    description: "The largest value, in bytes: a string, or a hash with all its fields."
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -606,6 +606,16 @@ spec:
                     tls.secretName must be the name of a Secret in the same namespace, with the
                     keys tls.crt, tls.key and ca.crt
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+              ttlJitterPercent:
+                default: 0
+                description: |-
+                  By up to so many percent of its time to live a key expires sooner, by chance: what was written together is not missed
+                  together. Not for caches that hold locks. A point in time (`EXAT`, `EXPIREAT`) is kept as it is.
+                format: int32
+                type: integer
+                x-kubernetes-validations:
+                - message: "ttlJitterPercent must be 0 to 50: by so much of its time a key may expire sooner"
+                  rule: self >= 0 && self <= 50
               version:
                 description: |-
                   The version that the image's binary reports. When it is given, an upgrade stops at the first member that reports
