@@ -494,6 +494,8 @@ impl Node {
 
     /// The bytes that it holds for replicas that come back: part of the budget.
     pub fn held(&self) -> u64 {
-        self.history.backlog.held()
+        let held = self.history.backlog.held();
+        // Up to as much again goes to the copies that are on their way, and to the holes that pieces leave in the allocator.
+        held + held.min(self.settings.backlog)
     }
 }
