@@ -23,7 +23,9 @@ CLIENTS, KEYS = 8, 50
 # After so many seconds without an acknowledgement a client begins anew, with the latest addresses.
 PATIENCE = 5
 REST, addresses = float(sys.argv[1]), sys.argv[2:]
-FAILURES = (RedisError, RedisClusterException, OSError)
+# The last is how redis-py 4.3 takes it that no slot at all has a primary.
+CONFUSIONS = (RedisClusterException, IndexError)
+FAILURES = (RedisError, OSError, *CONFUSIONS)
 
 
 def connect():
@@ -72,7 +74,7 @@ class Client(threading.Thread):
             except FAILURES as failure:
                 time.sleep(0.005)
                 # It may know nobody any more but members that are gone, or have failed to learn who is there.
-                is_lost = isinstance(failure, RedisClusterException)
+                is_lost = isinstance(failure, CONFUSIONS)
                 if is_lost or time.monotonic() > served + PATIENCE:
                     client, served = connect(), time.monotonic()
                 continue
