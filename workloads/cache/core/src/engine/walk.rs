@@ -45,7 +45,7 @@ impl Space {
             return (Vec::new(), None);
         };
         let wanted = wanted.max(64);
-        if cursor.from == 0 && table.len() <= 2 * wanted {
+        if cursor.from == 0 && table.len() <= wanted.saturating_mul(2) {
             return (table.iter().copied().collect(), None);
         }
         let parts = (table.len() / wanted)
