@@ -16,6 +16,8 @@ const KNOWN: &str = include_str!("go_redis.txt");
 /// What is of other kinds of values, or wants servers of its own, is in other groups.
 const GROUPS: &str = "^go-redis (Commands (server|debugging|keys|scanning|strings|hashes|marshaling|json marshaling|SlowLog)\
                       |pipelining|pool|Tx|ScanIterator|races|Client|Conn)";
+/// It wants lists, and fails in goroutines that outlive it: now and then the next test is blamed.
+const SKIPPED: &str = "races should BLPop";
 
 #[test]
 #[ignore = "go-redis must be compiled, for minutes: make soak PART=processes"]
@@ -39,7 +41,8 @@ fn told(folder: &Path, address: &str) -> Result<Told> {
         ("REDIS_VERSION", "7.0"),
     ];
     let tests = format!(
-        "./suite -test.run '^TestGinkgoSuite$' -ginkgo.json-report report.json -ginkgo.focus '{GROUPS}' >/dev/null || true"
+        "./suite -test.run '^TestGinkgoSuite$' -ginkgo.json-report report.json -ginkgo.focus '{GROUPS}' \
+         -ginkgo.skip '{SKIPPED}' >/dev/null || true"
     );
     run(folder, &tests, &environment)?;
     let report: Value = serde_json::from_slice(&std::fs::read(folder.join("report.json"))?)?;
