@@ -86,7 +86,8 @@ async fn run(load: Rc<Load>) -> io::Result<()> {
             number,
             stream,
             rng: Rng::with_seed(number as u64),
-            micros: Histogram::new(3).map_err(io::Error::other)?,
+            // What is recorded by saturating does not make it grow: it has room for an hour from the start.
+            micros: Histogram::new_with_max(3_600_000_000, 3).map_err(io::Error::other)?,
             missed: VecDeque::new(),
             tally: Tally::default(),
         });
