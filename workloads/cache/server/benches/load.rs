@@ -281,6 +281,10 @@ impl Protocol {
             (Self::Redis, b"+OK") | (Self::Memcached, b"STORED") if !is_get => {
                 return Ok(Some((end + 1, true)));
             }
+            // A full one says so now and then; the key is missed later.
+            (Self::Memcached, b"SERVER_ERROR out of memory storing object") => {
+                return Ok(Some((end + 1, true)));
+            }
             (Self::Redis, b"$-1") | (Self::Memcached, b"END") => return Ok(Some((end + 1, false))),
             (Self::Redis, [b'$', length @ ..]) => (length, 2),
             // After the value its own line ends, and the answer.
