@@ -86,7 +86,8 @@ async fn run(load: Rc<Load>) -> io::Result<()> {
             number,
             stream,
             rng: Rng::with_seed(number as u64),
-            micros: Histogram::new(3).map_err(io::Error::other)?,
+            // What is recorded by saturating does not make it grow: it has room for an hour from the start.
+            micros: Histogram::new_with_max(3_600_000_000, 3).map_err(io::Error::other)?,
             missed: VecDeque::new(),
             tally: Tally::default(),
         });
@@ -278,6 +279,10 @@ impl Protocol {
         let strange = || io::Error::other(format!("answered: {}", line.escape_ascii()));
         let (length, rest) = match (self, line) {
             (Self::Redis, b"+OK") | (Self::Memcached, b"STORED") if !is_get => {
+                return Ok(Some((end + 1, true)));
+            }
+            // A full one says so now and then; the key is missed later.
+            (Self::Memcached, b"SERVER_ERROR out of memory storing object") => {
                 return Ok(Some((end + 1, true)));
             }
             (Self::Redis, b"$-1") | (Self::Memcached, b"END") => return Ok(Some((end + 1, false))),

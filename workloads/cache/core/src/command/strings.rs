@@ -26,7 +26,7 @@ struct Options {
 }
 
 impl Options {
-    fn read(call: &Call<'_>, first: usize, is_set: bool) -> Result<Self, Refusal> {
+    fn read(call: &mut Call<'_>, first: usize, is_set: bool) -> Result<Self, Refusal> {
         let mut options = Self::default();
         let mut at = first;
         while at < call.args.len() {
@@ -185,6 +185,7 @@ pub(super) fn append(call: &mut Call<'_>) -> Done {
         Some(place) => {
             let end = call.entry(place).value().len();
             let length = checked_end(end, tail.len())?;
+            call.space.may_grow(end, length)?;
             if !tail.is_empty() {
                 call.space.splice(&key, place, end..end, tail)?;
             }
@@ -242,6 +243,7 @@ pub(super) fn setrange(call: &mut Call<'_>) -> Done {
         return Ok(());
     }
     let end = checked_end(offset, bytes.len())?;
+    call.space.may_grow(length, end)?;
     let place = match found {
         Some(place) => place,
         None => call.space.set(&key, b"", None)?,
@@ -278,6 +280,7 @@ pub(super) fn setbit(call: &mut Call<'_>) -> Done {
         b"1" => true,
         _ => return Err(Refusal::Bit.into()),
     };
+    call.space.may_grow(0, at + 1)?;
     let place = match call.look(&key, Kind::String)? {
         Some(place) => place,
         None => call.space.set(&key, b"", None)?,

@@ -1,5 +1,7 @@
 //! The engine: one total order of requests, each answered at once.
 
+#[cfg(test)]
+mod bounds;
 mod config;
 mod dump;
 mod fields;
@@ -60,6 +62,8 @@ pub struct Settings {
     pub memory: u64,
     /// Who goes when there is no room.
     pub eviction: Eviction,
+    /// By up to so many percent of its time to live, less than 100, an entry expires sooner.
+    pub jitter_percent: u8,
     /// For hashes that no client can foresee, and for RANDOMKEY.
     pub seed: u64,
     /// Whether it is one of many: then it answers for the slots it was told to serve, and only database 0 exists.
@@ -75,6 +79,7 @@ impl Default for Settings {
         Self {
             memory: 64 << 20,
             eviction: Eviction::default(),
+            jitter_percent: 0,
             seed: 0,
             cluster: false,
             journal: false,
@@ -155,9 +160,13 @@ pub struct Engine {
     slow: SlowLog,
     heat: Heat,
     random: fastrand::Rng,
+    jitter_percent: u8,
     password: Option<Vec<u8>>,
     in_cluster: bool,
     served: Slots,
+    longest_reply: usize,
+    /// Where in its output the reply that is being made would be as long as that.
+    reply_end: usize,
 }
 
 impl Engine {
@@ -170,6 +179,7 @@ impl Engine {
             config,
             heat: Heat::default(),
             random: fastrand::Rng::with_seed(settings.seed),
+            jitter_percent: settings.jitter_percent,
             served: if settings.cluster {
                 Slots::none()
             } else {
@@ -177,6 +187,8 @@ impl Engine {
             },
             in_cluster: settings.cluster,
             password: settings.password,
+            longest_reply: usize::MAX,
+            reply_end: usize::MAX,
         }
     }
 
@@ -194,6 +206,7 @@ impl Engine {
         self.space.now = now;
         self.space.statistics.commands += 1;
         let start = out.len();
+        self.reply_end = start.saturating_add(self.longest_reply);
         let stopped = match self.admit(session, name, args) {
             Ok(command) => self.run(command, session, args, out),
             Err(stop) => Err(stop),
@@ -248,17 +261,15 @@ impl Engine {
         args: Args<'_>,
     ) -> Result<&'static Command, Stop> {
         let admitted = self.check(session, name, args);
-        if let (Err(Stop::Refused(_) | Stop::Elsewhere(_)), Some(transaction)) =
-            (&admitted, &mut session.transaction)
-        {
-            transaction.is_refused = true;
+        if let Err(Stop::Refused(_) | Stop::Elsewhere(_)) = admitted {
+            session.spoil();
         }
         admitted
     }
 
     fn check(
         &mut self,
-        session: &Session,
+        session: &mut Session,
         name: &[u8],
         args: Args<'_>,
     ) -> Result<&'static Command, Stop> {
@@ -270,7 +281,12 @@ impl Engine {
             return Err(Refusal::NoAuth.into());
         }
         if self.in_cluster {
-            self.route(session, command, args)?;
+            let routed = self.route(session, command, args);
+            // Whatever EXEC answers, its client takes the transaction to be over.
+            if routed.is_err() && command.flags.has(Flags::RUNS_QUEUE) {
+                session.discard();
+            }
+            routed?;
         }
         if self.heat.is_due() {
             let writes = command.is_write();
@@ -314,12 +330,13 @@ impl Engine {
     ) -> Call<'a> {
         Call {
             command,
-            reply: Reply::new(out, session.version),
+            reply: Reply::new(out, session.version).until(self.reply_end),
             space: &mut self.space,
             config: &mut self.config,
             slow: &mut self.slow,
             heat: &self.heat,
             random: &mut self.random,
+            jitter_percent: self.jitter_percent,
             password: self.password.as_deref(),
             in_cluster: self.in_cluster,
             served: &self.served,
@@ -409,6 +426,12 @@ impl Engine {
     /// So many clients may be connected: CONFIG tells it.
     pub fn admits(&mut self, clients: usize) {
         self.config.set(MAX_CLIENTS, &clients.to_string());
+    }
+
+    /// No value grows beyond `value` bytes. A reply that is longer than `reply` is not made whole, and must not be sent.
+    pub fn limit(&mut self, value: usize, reply: usize) {
+        self.space.longest = value;
+        self.longest_reply = reply;
     }
 
     /// What the caller holds of the budget. If that is more than before, entries may have to go.

@@ -31,6 +31,8 @@ pub(crate) enum Unkept {
     LongKey,
     #[error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")]
     LongValue,
+    #[error("ERR value exceeds maximum allowed size (limits.maxValueBytes)")]
+    Outgrown,
 }
 
 #[derive(Debug)]
@@ -39,6 +41,8 @@ pub(crate) struct Space {
     pub now: Millis,
     /// Whether it takes over what a primary did, and does nothing by itself.
     pub follows: bool,
+    /// No value grows beyond it: each is copied whole when it moves, and for each replica.
+    pub longest: usize,
     pub journal: Journal,
     pub statistics: Statistics,
     pub versions: Versions,
@@ -65,10 +69,11 @@ impl Space {
         Self {
             now: 0,
             follows: false,
+            longest: LONGEST,
             journal: Journal::new(settings.journal),
             statistics: Statistics::default(),
             versions: Versions::default(),
-            leases: Leases::default(),
+            leases: Leases::new(settings),
             large: LargeHashes::default(),
             pages: Pages::new(),
             index: Index::new(Hashing::new(settings.seed, settings.cluster)),
@@ -211,6 +216,14 @@ impl Space {
             self.index.insert(&self.pages, key, to);
         }
         self.schedule(to);
+    }
+
+    /// Whether a value of one length may have another.
+    pub fn may_grow(&self, from: usize, to: usize) -> Result<(), Unkept> {
+        match to <= from.max(self.longest) {
+            true => Ok(()),
+            false => Err(Unkept::Outgrown),
+        }
     }
 
     /// Replaces a piece of an entry's value. The entry may lie elsewhere then.

@@ -23,6 +23,10 @@ use super::{now, requests};
 const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
 /// Replies of so many bytes are sent before more requests are answered: a pipeline costs no more memory than that.
 const ENOUGH: usize = 256 << 10;
+/// Of the room that a large reply needed so much is kept for the next.
+const KEPT: usize = 2 << 20;
+/// So much of a session is part of what any connection is reckoned to take.
+const LITTLE: usize = 512;
 /// So much is read of what follows on a WAIT; the rest is left to the socket.
 const AHEAD: usize = 256 << 10;
 
@@ -34,6 +38,8 @@ pub struct Connection {
     input: Vec<u8>,
     /// Whether there may be whole requests in it.
     is_behind: bool,
+    /// Whether the first of them waits for the replicas.
+    is_early: bool,
     /// The request before them, if that is a WAIT.
     waiting: Option<Waiting>,
     /// What the latest replies rest on: they leave when it holds.
@@ -44,7 +50,7 @@ pub struct Connection {
     is_flushed: bool,
     /// Nothing more is read.
     ends: bool,
-    /// What the two buffers take, as the shard knows it.
+    /// What the two buffers and its session take, as the shard knows it.
     held: usize,
 }
 
@@ -57,6 +63,7 @@ impl Connection {
             parser,
             input: Vec::new(),
             is_behind: false,
+            is_early: false,
             waiting: None,
             barrier: Barrier::default(),
             output: Vec::new(),
@@ -85,6 +92,9 @@ impl Connection {
             if self.waiting.is_some() {
                 ready!(self.poll_wait(cx, shard))?;
             } else if self.is_behind {
+                if self.is_early {
+                    ready!(shard.poll_replicas(cx));
+                }
                 let input = std::mem::take(&mut self.input);
                 let taken = self.answer(shard, &input);
                 self.keep(input, taken);
@@ -96,7 +106,13 @@ impl Connection {
                     match read {
                         Poll::Ready(ended) => return Poll::Ready(ended.map(drop)),
                         Poll::Pending if self.client.is_ending(cx) => self.ends = true,
-                        Poll::Pending => return Poll::Pending,
+                        Poll::Pending => {
+                            // Replies that had to wait are taken by now.
+                            if self.held > 0 {
+                                self.weigh(shard);
+                            }
+                            return Poll::Pending;
+                        }
                     }
                     continue;
                 };
@@ -170,7 +186,7 @@ impl Connection {
         let mut begun = came;
         self.client.seen.set(now);
         let session = &mut *self.client.session.borrow_mut();
-        self.is_behind = false;
+        (self.is_behind, self.is_early) = (false, false);
         let mut scouted = 0;
         while !self.ends && self.waiting.is_none() {
             if shard.output.len() >= ENOUGH {
@@ -185,6 +201,10 @@ impl Connection {
                         scouted = at + shard.scout.look(&shard.engine, session, rest);
                     }
                     let args = self.parser.args(rest);
+                    if requests::is_early(shard, args) {
+                        (self.is_behind, self.is_early) = (true, true);
+                        break;
+                    }
                     if !args.is_empty() {
                         let was_known = session.is_known;
                         let answered =
@@ -232,6 +252,7 @@ impl Connection {
         };
         if sent == output.len() {
             output.clear();
+            output.shrink_to(KEPT);
             shard.output = output;
         } else {
             (self.output, self.sent) = (output, sent);
@@ -295,9 +316,10 @@ impl Connection {
         Poll::Ready(Ok(()))
     }
 
-    /// Says what the buffers take. Who takes too much loses the connection, as in Redis.
+    /// Says what it takes. Who takes too much loses the connection, as in Redis.
     fn weigh(&mut self, shard: &mut Shard) {
-        let held = self.input.capacity() + self.output.capacity();
+        let state = self.client.session.borrow().size() + self.parser.size();
+        let held = self.input.capacity() + self.output.capacity() + state.saturating_sub(LITTLE);
         if held != self.held && !shard.hold(&mut self.held, held) {
             shard.metrics.overflowed.inc();
             (self.output, self.sent, self.ends) = (Vec::new(), 0, true);

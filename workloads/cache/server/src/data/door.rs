@@ -83,7 +83,10 @@ impl Desk<'_> {
         if answered.wrote || self.barrier == Barrier::default() {
             self.barrier = answered.barrier;
         }
-        Answer::read(&mut std::mem::take(&mut shard.output).into()).unwrap_or(Answer::TooLarge)
+        match shard.lend() {
+            Some(mut reply) => Answer::read(&mut reply).unwrap_or(Answer::TooLarge),
+            None => Answer::Error("TRYAGAIN Too many replies wait for their clients".to_owned()),
+        }
     }
 
     /// The same, of words.
@@ -102,6 +105,8 @@ impl Errands {
     pub async fn run(mut self, shard: Rc<RefCell<Shard>>) {
         let client = Client::beside(now());
         while let Some(errand) = self.0.recv().await {
+            // Nobody knows before whether it writes.
+            poll_fn(|cx| shard.borrow_mut().poll_replicas(cx)).await;
             let (told, barrier) = {
                 let shard = &mut *shard.borrow_mut();
                 let begun = Instant::now();
@@ -116,6 +121,7 @@ impl Errands {
                 let barrier = desk.barrier;
                 let seconds = begun.elapsed().as_secs_f64();
                 desk.shard.metrics.seconds.observe(seconds);
+                desk.shard.make_room();
                 (told, barrier)
             };
             if barrier == Barrier::default() {

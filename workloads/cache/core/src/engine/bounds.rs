@@ -1,0 +1,122 @@
+//! Where things end: transactions, replies, values, leases and lives.
+
+use super::tests::Client;
+use super::*;
+
+#[test]
+fn an_exec_that_is_sent_elsewhere_ends_its_transaction() {
+    let mut client = Client::new(Settings {
+        cluster: true,
+        ..Settings::default()
+    });
+    client.engine.serve(&Slots::all());
+    client.check(&[("multi", "+OK"), ("set a 1", "+QUEUED")]);
+    client.engine.serve(&Slots::none());
+    assert!(matches!(client.send(["exec"]).0, Outcome::Elsewhere { .. }));
+    client.engine.serve(&Slots::all());
+    client.check(&[
+        ("multi", "+OK"),
+        ("set a 1", "+QUEUED"),
+        ("set b 1", "+QUEUED"),
+    ]);
+    assert!(client.ask("exec").starts_with("-CROSSSLOT"));
+    client.check(&[("get a", "$-1")]);
+}
+
+#[test]
+fn a_reply_is_not_made_far_beyond_its_limit() {
+    let mut client = Client::new(Settings::default());
+    client.engine.limit(2000, 5000);
+    let value = "v".repeat(1000);
+    client.send(["set", "a", &value]);
+    client.send(["hset", "h", "a", &value]);
+    client.ask("multi");
+    for _ in 0..100 {
+        client.ask("get a");
+    }
+    let names = " a".repeat(100);
+    for request in [
+        "exec",
+        &format!("mget{names}"),
+        &format!("hmget h{names}"),
+        "hrandfield h -100 withvalues",
+    ] {
+        let length = client.send(request.split(' ')).1.len();
+        assert!((5001..6100).contains(&length), "{request}: {length}");
+    }
+    assert_eq!(client.ask("mget a a a a").matches(&value).count(), 4);
+}
+
+#[test]
+fn no_value_grows_beyond_its_limit() {
+    let mut client = Client::new(Settings::default());
+    client.engine.limit(16, usize::MAX);
+    let refused = "-ERR value exceeds maximum allowed size (limits.maxValueBytes)";
+    client.check(&[
+        ("setrange a 16 x", refused),
+        ("setbit a 128 1", refused),
+        ("exists a", ":0"),
+        ("setrange a 15 x", ":16"),
+        ("append a x", refused),
+        ("hset h a 1", ":1"),
+        ("hset h b 0123456789abc", refused),
+        ("hgetall h", "*2 $1 a $1 1"),
+    ]);
+    // What a large hash still has of fields that were replaced is no part of it.
+    client.engine.limit(10_000, usize::MAX);
+    for (length, reply) in [(9000, ":0"), (9001, ":0"), (9002, ":0"), (10_000, refused)] {
+        assert_eq!(
+            client.ask(&format!("hset h a {}", "v".repeat(length))),
+            reply
+        );
+    }
+    client.check(&[("hstrlen h a", ":9002")]);
+}
+
+#[test]
+fn leases_push_out_no_keys_without_end() {
+    let mut client = Client::new(Settings {
+        memory: 4 << 20,
+        ..Settings::default()
+    });
+    client.ask("set a 1");
+    for key in 0..200_000 {
+        client.ask(&format!("lease {key} 1000"));
+    }
+    assert!(client.ask("lease b 1000").starts_with("-OOM"));
+    client.check(&[("get a", "$1 1"), ("lease 0 1000", "*2 $-1 :-1000")]);
+    client.now += 1000;
+    client.engine.tick(client.now);
+    assert!(client.ask("lease b 1000").starts_with("*2"));
+}
+
+#[test]
+fn the_token_of_one_primary_fills_nothing_at_the_next() {
+    let [mut old, mut new] = [u64::MAX / 3, u64::MAX / 5].map(|seed| {
+        Client::new(Settings {
+            seed,
+            ..Settings::default()
+        })
+    });
+    let fill = old.ask("lease a 1000").replace("*2 $-1 :", "fill a ") + " old";
+    new.ask("lease a 1000");
+    new.check(&[(&fill, "$-1")]);
+    old.check(&[(&fill, "+OK")]);
+}
+
+#[test]
+fn jitter_shortens_times_to_live_and_leaves_points_in_time() {
+    let mut client = Client::new(Settings {
+        jitter_percent: 10,
+        ..Settings::default()
+    });
+    let at = format!("pexpireat a {}", client.now + 100_000);
+    for (request, least) in [("set a 1 ex 100", 90), ("pexpire a 100000", 90), (&at, 100)] {
+        let lives = (0..500).map(|_| {
+            client.ask(request);
+            client.ask("ttl a")[1..].parse().unwrap()
+        });
+        let lives: std::collections::BTreeSet<u32> = lives.collect();
+        assert_eq!(lives, (least..=100).collect(), "{request}");
+    }
+}
