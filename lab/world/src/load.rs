@@ -11,6 +11,10 @@ use crate::{AtWork, Workload};
 const WRITES: usize = 250;
 /// The same in the soak: some ten seconds of them.
 const WRITES_OF_SOAK: usize = 5_000;
+/// How long a fault lasts in the soak.
+const LASTS: Duration = Duration::from_secs(10);
+/// So many writes are to be acknowledged in it: clients that ask whoever does not answer wait for most of it.
+const WHILE_A_FAULT_LASTS: usize = 25;
 /// The deadline against hangs: the longest time without writes.
 const WITHOUT_WRITES_MAX: Duration = Duration::from_secs(30);
 /// How often is looked.
@@ -69,6 +73,17 @@ impl Load {
     /// When they are not, and nothing was for too long.
     pub fn wait_served(&self) -> Result<()> {
         self.wait_acknowledged(if soaks() { WRITES_OF_SOAK } else { WRITES })
+    }
+
+    /// Waits until clients are served while a fault lasts; in the soak that is ten seconds at least.
+    ///
+    /// # Errors
+    /// When they are not.
+    pub fn wait_served_meanwhile(&self) -> Result<()> {
+        if soaks() {
+            std::thread::sleep(LASTS);
+        }
+        self.wait_acknowledged(WHILE_A_FAULT_LASTS)
     }
 
     /// Waits for so many acknowledged writes from now on.

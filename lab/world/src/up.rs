@@ -10,6 +10,8 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::{Crash, Forgetful, signal};
+
 /// One `quorate up` with its state folder. Stopped when dropped.
 pub struct Up {
     quorate: PathBuf,
@@ -170,6 +172,48 @@ impl Up {
             ensure!(is_ready(&resource), "{}", conditions(&resource));
             Ok(true)
         })
+    }
+
+    /// Waits until processes have ended (a zombie has: its files are closed).
+    fn wait_gone(&self, pids: &[i32], deadline: Duration) -> Result<()> {
+        self.wait("the killed members are gone", deadline, || {
+            Ok(pids.iter().all(
+                |pid| match std::fs::read_to_string(format!("/proc/{pid}/stat")) {
+                    Ok(stat) => stat
+                        .rsplit_once(") ")
+                        .is_some_and(|(_, rest)| rest.starts_with('Z')),
+                    Err(_) => true,
+                },
+            ))
+        })
+    }
+
+    /// Waits until every one of these has a new process: before that the status may speak of the old ones.
+    pub fn wait_restarted(&self, old: &[Member], deadline: Duration) -> Result<()> {
+        self.wait("new processes", deadline, || {
+            let now = self.members()?;
+            let is_new = |old: &Member| {
+                now.iter()
+                    .any(|new| new.name == old.name && new.pid != old.pid)
+            };
+            Ok(old.iter().all(is_new))
+        })
+    }
+
+    /// Kills all members at once, lets their disk forget, and waits for the next ones. How many bytes had not been synced.
+    pub fn lose_power(&self, disk: &Forgetful, crash: Crash, deadline: Duration) -> Result<u64> {
+        let (up, members) = (self.pid().context("up runs")?, self.members()?);
+        let pids: Vec<i32> = members.iter().map(|member| member.pid).collect();
+        // Nobody may start a member again between its death and the loss.
+        signal(up, Signal::STOP)?;
+        for pid in &pids {
+            signal(*pid, Signal::KILL)?;
+        }
+        self.wait_gone(&pids, deadline)?;
+        let lost = disk.crash(crash);
+        signal(up, Signal::CONT)?;
+        self.wait_restarted(&members, deadline)?;
+        Ok(lost)
     }
 
     /// Where its output is.

@@ -9,17 +9,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 pub use quorate_world::raft_cluster::KIND;
 use quorate_world::raft_cluster::{self, ClientOptions};
-use quorate_world::{Expect, Forgetful, Load, Member, Up, soaks};
+use quorate_world::{Expect, Forgetful, Load, Member, Up};
 use tempfile::TempDir;
 
 use crate::turn::{quorate, turn};
 
 /// How long anything may take before it counts as hanging.
 pub const DEADLINE: Duration = Duration::from_secs(60);
-/// How long a fault lasts in the soak.
-const LASTS: Duration = Duration::from_secs(10);
-/// So many writes are to be acknowledged in it: clients that ask whoever does not answer wait for most of it.
-const WHILE_A_FAULT_LASTS: usize = 25;
 
 /// One run of one test.
 pub struct Cluster {
@@ -173,30 +169,6 @@ impl Cluster {
             .collect())
     }
 
-    /// Waits until processes have ended (a zombie has: its files are closed).
-    pub fn wait_gone(&self, pids: &[i32]) -> Result<()> {
-        self.up.wait("the killed members are gone", DEADLINE, || {
-            Ok(pids.iter().all(
-                |pid| match std::fs::read_to_string(format!("/proc/{pid}/stat")) {
-                    Ok(stat) => stat
-                        .rsplit_once(") ")
-                        .is_some_and(|(_, rest)| rest.starts_with('Z')),
-                    Err(_) => true,
-                },
-            ))
-        })
-    }
-
-    /// Waits until every one of these has a new process: before that the status may speak of the old ones.
-    pub fn wait_restarted(&self, old: &[Member]) -> Result<()> {
-        self.up.wait("new processes", DEADLINE, || {
-            let now = self.members()?;
-            Ok(old
-                .iter()
-                .all(|old| now.get(&old.name).is_some_and(|new| new.pid != old.pid)))
-        })
-    }
-
     pub fn apply(&self, spec: &Spec) -> Result<()> {
         let file = self.folder.path().join("edited.yaml");
         std::fs::write(&file, manifest(&self.name, spec))?;
@@ -216,12 +188,9 @@ impl Cluster {
         Ok(count.as_i64().unwrap_or(0))
     }
 
-    /// Waits until clients are served while a fault lasts; in the soak that is ten seconds at least.
+    /// See [`Load::wait_served_meanwhile`].
     pub fn wait_served(&self) -> Result<()> {
-        if soaks() {
-            std::thread::sleep(LASTS);
-        }
-        self.load.wait_acknowledged(WHILE_A_FAULT_LASTS)
+        self.load.wait_served_meanwhile()
     }
 
     /// One fault in which the group serves on, see [`Load::window`]: `inject` returns when it is over and repaired.

@@ -91,7 +91,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
         }
 
         disk.set_capacity(CAPACITY_BYTES);
-        cluster.wait_restarted(&[old])?;
+        cluster.up.wait_restarted(&[old], DEADLINE)?;
         cluster.wait_ready(DEADLINE)?;
         cluster
             .up

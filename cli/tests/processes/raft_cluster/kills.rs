@@ -13,7 +13,9 @@ fn the_leader_is_killed_five_times() -> Result<()> {
         let leader = cluster.leader()?;
         cluster.window(&format!("leader killed ({n})"), |cluster| {
             signal(leader.pid, Signal::KILL)?;
-            cluster.wait_restarted(std::slice::from_ref(&leader))?;
+            cluster
+                .up
+                .wait_restarted(std::slice::from_ref(&leader), DEADLINE)?;
             cluster.wait_ready(DEADLINE)
         })?;
     }

@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Crash, Member, condition, signal};
-use rustix::process::Signal;
+use quorate_world::{Crash, condition};
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, variant};
 
@@ -37,22 +36,11 @@ fn lose_power(name: &str, binary: Option<&Path>) -> Result<()> {
     let result = (|| {
         for (n, crash) in [Crash::Lose, Crash::Tear(7)].into_iter().enumerate() {
             cluster.outage(&format!("{POWER_LOST} ({crash:?})"), |cluster| {
-                let up = cluster.up.pid().context("up runs")?;
-                let members: Vec<Member> = cluster.members()?.into_values().collect();
-                let pids: Vec<i32> = members.iter().map(|m| m.pid).collect();
-                // Nobody may start a member again between its death and the loss.
-                signal(up, Signal::STOP)?;
-                for pid in &pids {
-                    signal(*pid, Signal::KILL)?;
-                }
-                cluster.wait_gone(&pids)?;
-                let lost = disk.crash(crash);
+                let lost = cluster.up.lose_power(&disk, crash, DEADLINE)?;
                 println!(
                     "{name}: power loss {}: {lost} bytes had not been synced",
                     n + 1
                 );
-                signal(up, Signal::CONT)?;
-                cluster.wait_restarted(&members)?;
                 wait_ready_or_damaged(cluster)
             })?;
         }
