@@ -16,6 +16,12 @@ pub fn decide_alone(
         key: !claim.key ^ u128::from(members),
         root: 0,
         quota: claim.quota.shared_by(members),
+        // All shares are taken or none: each must refuse exactly where its rule does.
+        is_shadow: claim.is_shadow || claim.on_partition == OnPartition::Allow,
+        reserved: match claim.on_partition {
+            OnPartition::Deny => u32::MAX,
+            OnPartition::Local | OnPartition::Allow => claim.reserved,
+        },
         ..claim.clone()
     });
     let shares: Vec<_> = shares.collect();

@@ -53,6 +53,24 @@ fn a_request_takes_all_that_it_needs_or_nothing() {
 }
 
 #[test]
+fn a_share_counts_what_goes_on_whatever_other_rules_say_without_the_owner() {
+    let mut counters = Counters::new(10);
+    let mut allowed = |on_partition| {
+        let other = Claim {
+            on_partition,
+            ..claim(8, 3)
+        };
+        let claims = [claim(4, 9), other];
+        let found = (0..10).map(|_| {
+            crate::decide_alone(&claims, 3, |it| counters.decide(it, Purpose::Decide, NOW))
+        });
+        found.filter(|found| found.iter().all(|it| it.fits)).count()
+    };
+    assert_eq!(allowed(OnPartition::Deny), 0);
+    assert_eq!(allowed(OnPartition::Allow), 3);
+}
+
+#[test]
 fn two_parts_of_a_request_share_a_counter() {
     let mut counters = Counters::new(9);
     let twice = |limit| {
