@@ -38,7 +38,8 @@ pub async fn linger(request: Request, next: Next) -> Response {
     let mut rest = Shared(Arc::new(Mutex::new(body)));
     let lent = Body::new(Shared(Arc::clone(&rest.0)));
     let response = next.run(Request::from_parts(head, lent)).await;
-    if !rest.is_end_stream() {
+    // A handler that still has the body reads on while it answers, as gRPC's reflection does.
+    if Arc::strong_count(&rest.0) == 1 && !rest.is_end_stream() {
         let _ = tokio::time::timeout(LONGEST, discard(&mut rest)).await;
     }
     response
@@ -148,6 +149,15 @@ mod tests {
         assert_eq!(read_of(3, false).await, 3);
         assert_eq!(read_of(100, false).await, 17, "the bound, and one more");
         assert_eq!(read_of(3, true).await, 0, "it was not told to send");
+    }
+
+    #[tokio::test]
+    async fn nothing_is_taken_from_a_handler_that_reads_while_it_answers() {
+        let echo = put(|body: Body| async { body });
+        let routes = Router::new().route("/", echo).layer(from_fn(linger));
+        let request = Request::put("/").body(Body::from("value")).unwrap();
+        let answer = routes.oneshot(request).await.unwrap().into_body();
+        assert_eq!(answer.collect().await.unwrap().to_bytes(), "value");
     }
 
     #[tokio::test]
