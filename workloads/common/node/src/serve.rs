@@ -1,11 +1,13 @@
 //! Serving HTTP on a listener: a bounded number of connections, with or without TLS, drained at the end.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
 use std::time::Duration;
 
 use axum::Router;
@@ -195,13 +197,14 @@ impl Server {
                 .keep_alive_interval(PING)
                 .max_header_list_size(MAX_HEAD_BYTES)
                 .max_concurrent_streams(MAX_STREAMS);
-            let asked = AtomicBool::new(false);
+            let (asked, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
             let routes = TowerToHyperService::new(routes);
             let (turn, held, flow) = (Turn::default(), Held::default(), Flow::default());
             let service = service_fn(|mut request: http::Request<Incoming>| {
                 asked.store(true, Ordering::Relaxed);
                 request.extensions_mut().insert(held.clone());
                 let flow = (request.version() == Version::HTTP_2).then(|| flow.clone());
+                has_streams.store(flow.is_some(), Ordering::Relaxed);
                 let (answering, answer) = (turn.begin(), routes.call(request));
                 async move {
                     let mut answer = answer.await?;
@@ -217,12 +220,13 @@ impl Server {
             });
             let conn = Explained::new(Impatient::new(conn, STALL), turn.clone());
             let served = builder.serve_connection(TokioIo::new(conn), service);
-            let mut served = pin!(async {
+            let served = pin!(async {
                 tokio::select! {
                     ended = watcher.watch(served) => ended,
                     () = flow.stalled(STALL) => Err(std::io::Error::from(ErrorKind::TimedOut).into()),
                 }
             });
+            let mut served = after_its_streams(served, &has_streams);
             // hyper-util waits without end for the bytes that tell HTTP/1 from HTTP/2.
             let ended = match timeout(FIRST_HEAD, &mut served).await {
                 Ok(ended) => ended,
@@ -235,6 +239,23 @@ impl Server {
             open.dec();
         });
     }
+}
+
+/// A connection that lets whoever else can run go first. Each stream of HTTP/2 is a task, and tokio runs whom a task wakes right
+/// after it: every answer would leave in a write of its own.
+fn after_its_streams<F: Future>(
+    mut connection: Pin<&mut F>,
+    has_streams: &AtomicBool,
+) -> impl Future<Output = F::Output> + Unpin {
+    let mut gives_way = false;
+    poll_fn(move |cx| {
+        gives_way = !gives_way && has_streams.load(Ordering::Relaxed);
+        if gives_way {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        connection.as_mut().poll(cx)
+    })
 }
 
 /// What stands before the routes of a listener.
