@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -11,6 +12,8 @@ use tokio_util::task::TaskTracker;
 
 /// After an accept that failed (no file descriptors, say) the next try waits.
 const PAUSE: Duration = Duration::from_millis(100);
+/// Whoever is silent for so long is asked whether he is still there.
+const SILENCE: Duration = Duration::from_secs(15);
 
 /// Serves each connection, until `stop`, and returns when all have ended. It is told whether there is room for one more.
 pub async fn accept<F>(
@@ -35,8 +38,7 @@ pub async fn accept<F>(
                 continue;
             }
         };
-        // Replies are small and a client waits for each.
-        if let Err(error) = stream.set_nodelay(true) {
+        if let Err(error) = prepare(&stream) {
             tracing::debug!(%from, %error, "connection ended");
             continue;
         }
@@ -52,4 +54,12 @@ pub async fn accept<F>(
     drop(listener);
     open.close();
     open.wait().await;
+}
+
+fn prepare(stream: &TcpStream) -> io::Result<()> {
+    // Replies are small and a client waits for each.
+    stream.set_nodelay(true)?;
+    // Who gave his end up while he was cut off could not say so, and would keep his place for ever.
+    set_socket_keepalive(stream, true)?;
+    Ok(set_tcp_keepidle(stream, SILENCE)?)
 }
