@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use quorate_rate_limiter_core::Checkpoint;
 use tokio::sync::Notify;
@@ -13,8 +13,6 @@ use crate::ledger::Ledger;
 
 /// How long there is between two times, at most.
 const REST: Duration = Duration::from_secs(10);
-/// But so many times as long as one takes.
-const SHARE: u32 = 20;
 
 /// The counters, and where they go.
 pub struct Archive {
@@ -26,12 +24,9 @@ pub struct Archive {
 
 /// Writes them now and then, for ever.
 pub async fn keep(archive: Arc<Archive>) {
-    let mut rest = REST;
     loop {
-        let _ = timeout(rest, archive.is_due.notified()).await;
-        let begun = Instant::now();
+        let _ = timeout(REST, archive.is_due.notified()).await;
         archive.save().await;
-        rest = REST.max(SHARE * begun.elapsed());
     }
 }
 

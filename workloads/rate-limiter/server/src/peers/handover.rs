@@ -34,24 +34,33 @@ impl Peers {
         self.has_left.cancelled().await;
     }
 
+    /// Sends counters to those who are named. Who was not reached once is not waited for again: the others would wait with him.
+    pub(super) async fn ship(
+        &self,
+        pieces: Vec<(String, Vec<u8>)>,
+        unreached: &mut BTreeSet<String>,
+    ) {
+        for (heir, piece) in pieces {
+            let line = lock(&self.lines).get(&heir).cloned();
+            let is_sent = match line {
+                Some(line) if !unreached.contains(&heir) => {
+                    line.deliver(&Notice::Moved(piece)).await
+                }
+                _ => false,
+            };
+            if !is_sent {
+                unreached.insert(heir);
+            }
+        }
+    }
+
     /// Gives away what is another's now; then tells everybody that this member decides on it no more.
     async fn follow(&self, change: &Succession) {
         self.ledger.close(change);
         let (mut next, mut unreached) = (Some(0), BTreeSet::new());
         while let Some((pieces, place)) = next.and_then(|at| self.ledger.hand_over(at, change)) {
             next = Some(place);
-            for (heir, piece) in pieces {
-                let line = lock(&self.lines).get(&heir).cloned();
-                let is_sent = match line {
-                    Some(line) if !unreached.contains(&heir) => {
-                        line.deliver(&Notice::Moved(piece)).await
-                    }
-                    _ => false,
-                };
-                if !is_sent {
-                    unreached.insert(heir);
-                }
-            }
+            self.ship(pieces, &mut unreached).await;
         }
         if !unreached.is_empty() {
             tracing::warn!(
