@@ -131,7 +131,8 @@ impl Peers {
         let lines = lock(&self.lines);
         let version = seat.ring().map_or(0, |ring| ring.version);
         let by = |(sharing, owner): (Sharing, Option<&str>)| match owner {
-            _ if sharing == Sharing::Gossip => By::Hearsay,
+            // Without a ring it would miss nobody, and have the whole limit.
+            _ if sharing == Sharing::Gossip && seat.ring().is_some() => By::Hearsay,
             Some(name) if name == seat.id().name => By::Owner,
             Some(name) => lines.get(name).map_or(By::Nobody, |line| By::Other {
                 line: line.clone(),

@@ -22,7 +22,7 @@ const RENEW: Duration = Duration::from_millis(300);
 const RETRY: Duration = Duration::from_millis(50);
 /// After a change that this member proposed, which is to be seen.
 const AT_ONCE: Duration = Duration::from_millis(5);
-/// A member that is to stop and cannot read the ring for so long hands nothing over.
+/// A member that is to stop and cannot read the ring for so long waits for no other one.
 const GIVEN_UP: Duration = Duration::from_secs(1);
 /// Whoever is back sooner keeps what is its own.
 const AWAY: Duration = Duration::from_secs(3);
@@ -34,6 +34,12 @@ type Missing = BTreeMap<Id, Duration>;
 pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle) {
     let (mut missing, mut last_read) = (Missing::new(), peers.now());
     loop {
+        if !peers.has_begun()
+            && let Some(status) = group.status()
+        {
+            // Its disk tells that, also where no ring can be read.
+            peers.count_members(status.configuration.members.len());
+        }
         let asked = peers.now();
         let read = timeout(RENEW, group.request(Request::Read)).await;
         let ring = match read {
@@ -58,7 +64,10 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
                 let _ = timeout(RENEW, group.request(Request::Write(write))).await;
                 rest = AT_ONCE;
             }
-        } else if peers.leaves.is_cancelled() && last_read + GIVEN_UP < peers.now() {
+        } else if peers.leaves.is_cancelled()
+            && last_read + GIVEN_UP < peers.now()
+            && peers.has_followed()
+        {
             // The others are gone too, or this member is none of the group any more.
             peers.has_left.cancel();
         }
@@ -89,13 +98,17 @@ fn latest(group: &GroupHandle, rulebook: &Rulebook) -> Option<(Ring, Option<Comm
 }
 
 impl Peers {
+    /// Whether all is handed over that is another's by the ring that it knows.
+    fn has_followed(&self) -> bool {
+        self.followed.load(Ordering::Relaxed) == self.ring().version
+    }
+
     /// What this member would change of the ring: it takes part until it is told to stop.
     fn wants(&self, ring: &Ring) -> Option<Command> {
         let id = self.id();
         if self.leaves.is_cancelled() {
             let is_last = ring.members.keys().all(|name| *name == id.name);
-            let has_followed = self.followed.load(Ordering::Relaxed) == ring.version;
-            if is_last || !ring.has(&id) && has_followed {
+            if is_last || !ring.has(&id) && self.has_followed() {
                 self.has_left.cancel();
             }
             let leaves = ring.has(&id) && !is_last;
@@ -109,7 +122,7 @@ impl Peers {
     }
 }
 
-/// Those who have been away for too long; only the leader knows of any.
+/// Those who have been away for too long, or were taken out of the group; only the leader knows of any.
 fn gone(ring: &Ring, group: &GroupStatus, missing: &mut Missing, now: Duration) -> Vec<Command> {
     let is_there = |name: &str| {
         let mut members = group.configuration.members.iter();
@@ -123,7 +136,17 @@ fn gone(ring: &Ring, group: &GroupStatus, missing: &mut Missing, now: Duration) 
             (id, since)
         })
         .collect();
-    let late = missing.iter().filter(|(_, since)| **since + AWAY <= now);
+    // Its pod is about to end: it hands over now or never.
+    let is_out = |id: &Id| {
+        group
+            .configuration
+            .members
+            .iter()
+            .all(|it| it.name != id.name)
+    };
+    let late = missing
+        .iter()
+        .filter(|(id, since)| is_out(id) || **since + AWAY <= now);
     late.map(|(id, _)| Command::Leave(id.clone())).collect()
 }
 
@@ -162,7 +185,11 @@ mod tests {
             caught_up: true,
             level: 1,
             configuration: ConfigurationStatus {
-                members: vec![member("a-0", true), member("a-1", false)],
+                members: vec![
+                    member("a-0", true),
+                    member("a-1", false),
+                    member("a-2", false),
+                ],
                 ..ConfigurationStatus::default()
             },
         };
@@ -179,6 +206,9 @@ mod tests {
         };
         let left = gone(&ring, &group, &mut missing, second + AWAY);
         assert_eq!(left, [Command::Leave(id)]);
+        // Who is none of the group any more is not waited for.
+        group.configuration.members.pop();
+        assert_eq!(gone(&ring, &group, &mut Missing::new(), second), left);
         group.role = Role::Follower;
         assert_eq!(gone(&ring, &group, &mut missing, second * 60), []);
     }

@@ -22,8 +22,9 @@ use prometheus::IntCounter;
 use quorate_node::bus::Roads;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::Purses;
-use quorate_rate_limiter_core::ring::{Id, Ring, Seat, Succession};
+use quorate_rate_limiter_core::ring::{Id, Notice, Ring, Seat, Succession};
 use tokio::sync::Notify;
+use tokio::time::timeout;
 use tokio_util::codec::LengthDelimitedCodec;
 use tokio_util::sync::CancellationToken;
 
@@ -39,6 +40,8 @@ use line::Line;
 
 /// 64 descriptors, for each of which 1,000 rules hold.
 const MAX_FRAME: usize = 4 << 20;
+/// A process that takes no part by then does not reach the others.
+const JOINS_WITHIN: Duration = Duration::from_secs(5);
 
 /// The others, and what is this member's.
 pub struct Peers {
@@ -63,7 +66,7 @@ pub struct Peers {
     /// Whether it has ever decided on what is its own.
     has_begun: AtomicBool,
     /// The most members that there were: among so many the limit is shared out while an owner is away. Were it those that are
-    /// left, each change of the ring would begin new shares.
+    /// left, each change of the ring would begin new shares. 0 while it knows of no group.
     most_members: AtomicU32,
     /// Whether it begins with counters of an earlier process, of which some may be others' by now.
     returns: AtomicBool,
@@ -99,7 +102,7 @@ impl Peers {
             leaves: CancellationToken::new(),
             has_left: CancellationToken::new(),
             has_begun: AtomicBool::new(false),
-            most_members: AtomicU32::new(1),
+            most_members: AtomicU32::new(0),
             returns: AtomicBool::new(false),
             alone,
         }
@@ -124,6 +127,10 @@ impl Peers {
         }
         let before = seat.ring().cloned().unwrap_or_default();
         let mut lines = lock(&self.lines);
+        for (_, line) in lines.iter().filter(|it| !ring.members.contains_key(it.0)) {
+            // Who was taken out of the group reads the ring no more, and still has counters to hand over.
+            line.tell(&Notice::Ring(ring.clone()));
+        }
         lines.retain(|name, _| ring.members.contains_key(name));
         let others = ring.members.keys();
         for name in others.filter(|name| **name != seat.id().name) {
@@ -132,8 +139,7 @@ impl Peers {
         }
         drop(lines);
         lock(&self.gossip).meet(&ring);
-        let members = u32::try_from(ring.members.len()).unwrap_or(u32::MAX);
-        self.most_members.fetch_max(members, Ordering::Relaxed);
+        self.count_members(ring.members.len());
         if before.version < ring.version {
             let returns = ring.has(seat.id()) && self.returns.swap(false, Ordering::Relaxed);
             let change = match returns {
@@ -145,6 +151,21 @@ impl Peers {
         seat.learn(ring, asked, now);
         drop(seat);
         self.look();
+    }
+
+    fn count_members(&self, members: usize) {
+        let members = u32::try_from(members).unwrap_or(u32::MAX);
+        self.most_members.fetch_max(members, Ordering::Relaxed);
+    }
+
+    /// Returns when clients may ask: it takes part, or has waited for that in vain and knows its share. Before that it would give
+    /// a second budget to everybody.
+    pub async fn can_answer(&self) {
+        let until = self.now() + JOINS_WITHIN;
+        let is_alone = || until < self.now() && self.most_members.load(Ordering::Relaxed) > 0;
+        while !self.has_begun() && !is_alone() {
+            let _ = timeout(Duration::from_millis(100), self.has_changed.notified()).await;
+        }
     }
 
     /// What may have changed.
