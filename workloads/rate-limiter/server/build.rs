@@ -11,10 +11,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = protox::compile(["rls.proto", "batch.proto"], ["proto"])?;
     let told = PathBuf::from(std::env::var("OUT_DIR")?).join("services.bin");
     std::fs::write(told, files.encode_to_vec())?;
-    // Connections are accepted by our own code, and nothing here asks another limiter.
+    // Calls are read by our own code, and nothing here asks another limiter.
     let configure = || {
         tonic_prost_build::configure()
-            .build_transport(false)
+            .build_server(false)
             .build_client(false)
     };
     configure()

@@ -1,11 +1,10 @@
 //! Many requests of Envoy's kind in one: what a proxy pays for a call it pays once.
 
 use futures::future::join_all;
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 use crate::envoy::Envoy;
-
-use proto::rate_limit_batch_service_server::{RateLimitBatchService, RateLimitBatchServiceServer};
+use crate::limiter::TOGETHER;
 
 /// What `build.rs` makes of `proto/batch.proto`.
 pub mod proto {
@@ -14,25 +13,19 @@ pub mod proto {
     tonic::include_proto!("quorate.ratelimiter.v1");
 }
 
-/// Where its methods are, in the words of axum.
-pub const ROUTE: &str = "/quorate.ratelimiter.v1.RateLimitBatchService/{*method}";
+/// Where its method is.
+pub const ROUTE: &str = "/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit";
 
-/// The service, for the route [`ROUTE`]; larger requests are refused.
-pub fn service(envoy: Envoy, max_request_bytes: usize) -> RateLimitBatchServiceServer<Envoy> {
-    RateLimitBatchServiceServer::new(envoy).max_decoding_message_size(max_request_bytes)
-}
-
-#[tonic::async_trait]
-impl RateLimitBatchService for Envoy {
-    async fn should_rate_limit(
-        &self,
-        request: Request<proto::RateLimitBatchRequest>,
-    ) -> Result<Response<proto::RateLimitBatchResponse>, Status> {
-        let requests = &request.get_ref().requests;
-        // One that cannot be understood is found before others are counted.
-        requests.iter().try_for_each(Envoy::check)?;
-        // Questions to one other member leave together.
-        let responses = join_all(requests.iter().map(|request| self.answer(request))).await;
-        Ok(Response::new(proto::RateLimitBatchResponse { responses }))
+/// Answers each as if it had come alone.
+pub async fn answer(
+    envoy: &Envoy,
+    batch: proto::RateLimitBatchRequest,
+) -> Result<proto::RateLimitBatchResponse, Status> {
+    // One that cannot be understood is found before others are counted.
+    batch.requests.iter().try_for_each(Envoy::check)?;
+    let mut responses = Vec::with_capacity(batch.requests.len());
+    for requests in batch.requests.chunks(TOGETHER) {
+        responses.extend(join_all(requests.iter().map(|request| envoy.answer(request))).await);
     }
+    Ok(proto::RateLimitBatchResponse { responses })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_rate_limiter_core::{Act, Algorithm, Ask, Purpose, Quota, Unit, Window};
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 use crate::headers::{Headers, LEFT, POLICY, seconds};
 use crate::judgement::{Judgement, Said};
@@ -14,15 +14,13 @@ use crate::metadata;
 use crate::proto;
 
 use proto::rate_limit_response::{Code, DescriptorStatus, RateLimit};
-use proto::rate_limit_service_server::{RateLimitService, RateLimitServiceServer};
 
-/// Where its methods are, in the words of axum.
-pub const ROUTE: &str = "/envoy.service.ratelimit.v3.RateLimitService/{*method}";
+/// Where its method is.
+pub const ROUTE: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 /// Descriptors of a request, and entries of one: far more than any configuration of Envoy's has.
 const MOST: usize = 64;
 
 /// The service.
-#[derive(Clone)]
 pub struct Envoy {
     limiter: Arc<Limiter>,
     /// Whether Envoy is to tell clients how much they have left.
@@ -36,11 +34,6 @@ impl Envoy {
             limiter,
             has_headers,
         }
-    }
-
-    /// For the route [`ROUTE`]; larger requests are refused.
-    pub fn service(self, max_request_bytes: usize) -> RateLimitServiceServer<Self> {
-        RateLimitServiceServer::new(self).max_decoding_message_size(max_request_bytes)
     }
 
     /// Whether a request can be answered.
@@ -83,17 +76,6 @@ impl Envoy {
             },
             dynamic_metadata: self.has_headers.then(|| metadata::of(request)),
         }
-    }
-}
-
-#[tonic::async_trait]
-impl RateLimitService for Envoy {
-    async fn should_rate_limit(
-        &self,
-        request: Request<proto::RateLimitRequest>,
-    ) -> Result<Response<proto::RateLimitResponse>, Status> {
-        Self::check(request.get_ref())?;
-        Ok(Response::new(self.answer(request.get_ref()).await))
     }
 }
 

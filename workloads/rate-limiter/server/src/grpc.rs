@@ -1,10 +1,16 @@
 //! What gRPC's own tools ask any server: whether it serves, and what. So grpcurl and ghz need no files, and balancers know whom to
 //! leave out.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::Response;
+use axum::routing::post;
 use quorate_node::health::Vitals;
+use quorate_node::http::admission::{Admission, Held};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
@@ -13,6 +19,7 @@ use tonic_reflection::server::Builder;
 
 use crate::batch;
 use crate::envoy::{self, Envoy};
+use crate::unary::{Unary, reply};
 
 /// Messages and methods of Envoy's service, and of ours.
 const LIMITS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/services.bin"));
@@ -22,15 +29,36 @@ const SERVICES: [&str; 3] = [
     "envoy.service.ratelimit.v3.RateLimitService",
     "quorate.ratelimiter.v1.RateLimitBatchService",
 ];
+/// Tools ask by a name, and tonic would hold 4 MiB for each call.
+const LONGEST_OF_TOOLS: usize = 1024;
 /// How late a change of health is told.
 const LATE: Duration = Duration::from_millis(100);
 
 /// Where limits are asked for, one request at a time or many; larger ones are refused.
-pub fn limits(envoy: Envoy, max_request_bytes: usize) -> Router {
-    let batch = batch::service(envoy.clone(), max_request_bytes);
+pub fn limits(envoy: Envoy, admission: Arc<Admission>, max_request_bytes: usize) -> Router {
+    let unary = Unary {
+        admission,
+        max_request_bytes,
+    };
     Router::new()
-        .route_service(envoy::ROUTE, envoy.service(max_request_bytes))
-        .route_service(batch::ROUTE, batch)
+        .route(envoy::ROUTE, post(one))
+        .route(batch::ROUTE, post(many))
+        .with_state(Arc::new((envoy, unary)))
+}
+
+async fn one(State(shared): State<Arc<(Envoy, Unary)>>, held: Held, body: Body) -> Response {
+    let (envoy, unary) = &*shared;
+    let answer = async {
+        let request = unary.read(&held, body).await?;
+        Envoy::check(&request)?;
+        Ok(envoy.answer(&request).await)
+    };
+    reply(answer.await)
+}
+
+async fn many(State(shared): State<Arc<(Envoy, Unary)>>, held: Held, body: Body) -> Response {
+    let (envoy, unary) = &*shared;
+    reply(async { batch::answer(envoy, unary.read(&held, body).await?).await }.await)
 }
 
 /// The routes of the tools. Older know reflection by its first version only.
@@ -42,15 +70,20 @@ pub fn routes(health: &HealthReporter) -> anyhow::Result<Router> {
     };
     let health = HealthService::from_health_reporter(health.clone());
     let health = tonic_health::pb::health_server::HealthServer::new(health);
+    let health = health.max_decoding_message_size(LONGEST_OF_TOOLS);
     Ok(Router::new()
         .route_service("/grpc.health.v1.Health/{*method}", health)
         .route_service(
             "/grpc.reflection.v1.ServerReflection/{*method}",
-            told().build_v1()?,
+            told()
+                .build_v1()?
+                .max_decoding_message_size(LONGEST_OF_TOOLS),
         )
         .route_service(
             "/grpc.reflection.v1alpha.ServerReflection/{*method}",
-            told().build_v1alpha()?,
+            told()
+                .build_v1alpha()?
+                .max_decoding_message_size(LONGEST_OF_TOOLS),
         ))
 }
 
@@ -84,7 +117,7 @@ pub async fn tell(mut health: HealthReporter, member: impl Vitals, stop: Cancell
 
 #[cfg(test)]
 mod tests {
-    use axum::body::{Body, to_bytes};
+    use axum::body::to_bytes;
     use tower::ServiceExt;
 
     use super::*;

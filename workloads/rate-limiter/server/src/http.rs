@@ -11,6 +11,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
 use axum::{Json, Router};
+use futures::future::join_all;
 use quorate_node::http::admission::{Admission, Held};
 use quorate_node::http::body::{self, Object, object};
 use quorate_node::http::problem::{Refusal, bad_request, no_such_method, no_such_path};
@@ -20,10 +21,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::headers::{Headers, LEFT, POLICY, TRIPLET, triplet};
 use crate::judgement::{Judgement, Said};
-use crate::limiter::Limiter;
+use crate::limiter::{Limiter, TOGETHER};
 
 /// A body that takes longer is given up.
-const PATIENCE: Duration = Duration::from_secs(5);
+pub const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What the handlers share.
 pub struct Api {
@@ -32,7 +33,7 @@ pub struct Api {
     /// The member's name: who decided.
     pub name: String,
     /// Who is let in.
-    pub admission: Admission,
+    pub admission: Arc<Admission>,
     /// The largest body.
     pub max_request_bytes: usize,
 }
@@ -229,8 +230,10 @@ async fn batch(
 ) -> Result<Json<Answers>, Refusal> {
     let asked: Checks = api.read(&held, &headers, body).await?;
     let mut results = Vec::with_capacity(asked.checks.len());
-    for Object(check) in &asked.checks {
-        results.push(answer(&api.judge(check, Purpose::Decide).await));
+    // One after the other, each would wait by itself for an owner who does not answer.
+    for checks in asked.checks.chunks(TOGETHER) {
+        let judged = checks.iter().map(|it| api.judge(&it.0, Purpose::Decide));
+        results.extend(join_all(judged).await.iter().map(answer));
     }
     Ok(Json(Answers { results }))
 }

@@ -25,6 +25,7 @@ mod rules;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod unary;
 mod vitals;
 
 use std::process::ExitCode;

@@ -12,6 +12,9 @@ use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::rulebook::Rulebook;
 
+/// So many requests of one client are decided on together: their questions to another member leave at once.
+pub const TOGETHER: usize = 256;
+
 /// The rules, and whoever has the counters.
 pub struct Limiter {
     rulebook: Arc<Rulebook>,

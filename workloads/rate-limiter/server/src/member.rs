@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use axum::Router;
+use futures::future::OptionFuture;
 use prometheus::Registry;
 use quorate_group::GroupVitals;
 use quorate_group::admin::Admin;
@@ -61,8 +62,6 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let stop = on_signal().context("signals cannot be listened to")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let rules = rulebook::open(settings.rules_file.as_deref())?;
-    let clients = open(&settings, "client", settings.client_port).await?;
-    let redis = open(&settings, "redis", settings.redis_port).await?;
     let health = open(&settings, "health", settings.health_port).await?;
     let registry = metrics::registry(KIND, VERSION)?;
     let in_cluster = settings.mode == Mode::Cluster;
@@ -123,20 +122,11 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let told = HealthReporter::new();
     tokio::spawn(grpc::tell(told.clone(), Arc::clone(&vitals), stop.clone()));
     let health_of_member = Health {
-        member: vitals,
+        member: Arc::clone(&vitals),
         heartbeat: heartbeat.clone(),
         stalled_after: STALLED_AFTER,
         registry: registry.clone(),
     };
-    faces.serve(Face {
-        name: "client",
-        listener: clients,
-        demand: Demand::Nothing,
-        // Envoy calls a limiter by the name of its cluster, whatever that is.
-        callers: Callers::default(),
-        max_connections,
-        routes: routes(&settings, &limiter).merge(grpc::routes(&told)?),
-    });
     faces.serve_health(health, health_of_member.router());
     let of_redis = Redis {
         limiter: Arc::clone(&limiter),
@@ -144,8 +134,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         max_connections,
         max_request_bytes: settings.max_request_bytes,
     };
-    let served = tokio::spawn(of_redis.serve(redis, stop.clone()));
-    tokio::spawn(tick(limiter, heartbeat));
+    tokio::spawn(tick(Arc::clone(&limiter), heartbeat));
     if let Some((peers, government)) = &cluster {
         let bus = open(&settings, "bus", settings.bus_port).await?;
         let (peers, cluster) = (Arc::clone(peers), settings.cluster.as_str().into());
@@ -163,36 +152,47 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         let group = government.handle.group(GROUP);
         tokio::spawn(peers::keep(peers, rulebook, group));
     }
-    tracing::info!(
-        version = VERSION,
-        name = settings.name,
-        cluster = settings.cluster,
-        "serving"
-    );
     let peers = cluster.as_ref().map(|(peers, _)| Arc::clone(peers));
-    let ended = async {
-        let left = async {
-            if let Some(peers) = peers {
-                peers.leave().await;
-            }
-        };
-        let served = async {
-            faces.drained().await;
-            drop(served.await);
-        };
-        tokio::join!(left, served);
+    let opened = async {
+        if let Some(peers) = &peers {
+            peers.can_answer().await;
+        }
+        let redis = open(&settings, "redis", settings.redis_port).await?;
+        faces.serve(Face {
+            name: "client",
+            listener: open(&settings, "client", settings.client_port).await?,
+            demand: Demand::Nothing,
+            // Envoy calls a limiter by the name of its cluster, whatever that is.
+            callers: Callers::default(),
+            max_connections,
+            routes: routes(&settings, &limiter).merge(grpc::routes(&told)?),
+        });
+        vitals.opened();
+        tracing::info!(
+            version = VERSION,
+            name = settings.name,
+            cluster = settings.cluster,
+            "serving"
+        );
+        anyhow::Ok(tokio::spawn(of_redis.serve(redis, stop.clone())))
     };
     let archive = cluster.as_ref().map(|(_, it)| Arc::clone(&it.archive));
     let drained = async {
+        let redis = stop.run_until_cancelled(opened).await.transpose()?;
         stop.cancelled().await;
+        let left = OptionFuture::from(peers.as_deref().map(Peers::leave));
+        let ended = async {
+            let _ = tokio::join!(left, faces.drained(), OptionFuture::from(redis));
+        };
         drain("replies and counters", settings.drain_timeout(), ended).await;
         if let Some(archive) = archive {
             archive.save().await;
         }
+        Ok(())
     };
     match cluster {
         Some((_, government)) => until_either_ends(government, drained).await?,
-        None => drained.await,
+        None => drained.await?,
     }
     tracing::info!("stopped");
     Ok(())
@@ -257,7 +257,7 @@ async fn answer_peers(
 /// Waits until clients have their replies, and then ends the group; or until that cannot go on.
 async fn until_either_ends(
     government: Government,
-    drained: impl Future<Output = ()>,
+    drained: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
     let Government {
         handle,
@@ -270,7 +270,7 @@ async fn until_either_ends(
             ended?;
             anyhow::bail!("the group ended by itself");
         }
-        () = drained => {}
+        drained = drained => drained?,
     }
     handle.shutdown(LAST_WORDS).await;
     Ok(ended.await?)
@@ -280,13 +280,16 @@ async fn until_either_ends(
 fn routes(settings: &MemberSettings, limiter: &Arc<Limiter>) -> Router {
     let (limiter, max_request_bytes) = (Arc::clone(limiter), settings.max_request_bytes);
     let envoy = Envoy::new(Arc::clone(&limiter), settings.response_headers);
+    let admission = Admission::new(settings.max_pending_requests, settings.max_pending_bytes);
+    let admission = Arc::new(admission);
     let api = Api {
         limiter,
         name: settings.name.clone(),
-        admission: Admission::new(settings.max_pending_requests, settings.max_pending_bytes),
+        admission: Arc::clone(&admission),
         max_request_bytes,
     };
-    api.routes().merge(grpc::limits(envoy, max_request_bytes))
+    api.routes()
+        .merge(grpc::limits(envoy, admission, max_request_bytes))
 }
 
 async fn tick(limiter: Arc<Limiter>, heartbeat: Heartbeat) {

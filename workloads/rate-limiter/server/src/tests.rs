@@ -47,13 +47,15 @@ fn limiter_and_rules() -> (Arc<Limiter>, Arc<Rulebook>) {
 fn router(limiter: &Arc<Limiter>, has_headers: bool) -> axum::Router {
     let limiter = Arc::clone(limiter);
     let envoy = crate::envoy::Envoy::new(Arc::clone(&limiter), has_headers);
+    let admission = Arc::new(quorate_node::http::admission::Admission::new(8, 1 << 20));
     let api = Api {
         limiter,
         name: "a-0".into(),
-        admission: quorate_node::http::admission::Admission::new(8, 1 << 20),
+        admission: Arc::clone(&admission),
         max_request_bytes: 1 << 16,
     };
-    api.routes().merge(crate::grpc::limits(envoy, 1 << 16))
+    api.routes()
+        .merge(crate::grpc::limits(envoy, admission, 1 << 16))
 }
 
 async fn post(limiter: &Arc<Limiter>, path: &str, body: Value) -> (u16, ::http::HeaderMap, Value) {

@@ -1,12 +1,13 @@
 //! What the member tells of itself at `/status` and `/readyz`.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use quorate_group::GroupVitals;
 use quorate_node::about::About;
 use quorate_node::health::Vitals;
 use quorate_wire::rate_limiter::BAD_RULES;
-use quorate_wire::{MemberProblem, MemberStatus, SummaryPair};
+use quorate_wire::{MemberProblem, MemberState, MemberStatus, SummaryPair};
 use tokio_util::sync::CancellationToken;
 
 use crate::limiter::Limiter;
@@ -19,6 +20,7 @@ pub struct MemberVitals {
     incarnation: String,
     limiter: Arc<Limiter>,
     seated: Option<Seated>,
+    is_open: AtomicBool,
     stop: CancellationToken,
 }
 
@@ -43,14 +45,22 @@ impl MemberVitals {
             incarnation: format!("{:016x}", fastrand::u64(1..)),
             limiter,
             seated,
+            is_open: AtomicBool::new(false),
             stop,
         }
+    }
+
+    /// Clients are listened to from now on.
+    pub fn opened(&self) {
+        self.is_open.store(true, Ordering::Relaxed);
     }
 }
 
 impl Vitals for MemberVitals {
     fn status(&self) -> MemberStatus {
-        let ready = self.readiness().is_ok();
+        // The operator asks whom the group can count on, and the kubelet who has an answer for clients.
+        let votes = self.seated.iter().all(|it| it.group.readiness().is_ok());
+        let ready = votes && self.readiness().is_ok();
         let own = self.limiter.status();
         let mut status = match &self.seated {
             Some(seated) => seated.group.status(),
@@ -78,12 +88,25 @@ impl Vitals for MemberVitals {
         if self.stop.is_cancelled() {
             return Err("the member is stopping".into());
         }
-        self.seated.as_ref().map_or(Ok(()), Seated::readiness)
+        self.seated.as_ref().map_or(Ok(()), Seated::readiness)?;
+        match self.is_open.load(Ordering::Relaxed) {
+            true => Ok(()),
+            false => Err("the member does not listen to clients yet".into()),
+        }
     }
 }
 
 impl Seated {
     fn readiness(&self) -> Result<(), String> {
+        // Were those without a leader taken out of the Service, nobody would be left to answer as `onPartition` says.
+        let is_leaderless = {
+            let groups = self.group.groups.borrow();
+            let group = groups.group(self.group.group);
+            groups.state == MemberState::Running && group.is_some_and(|it| it.leader.is_none())
+        };
+        if is_leaderless && self.peers.has_begun() {
+            return Ok(());
+        }
         self.group.readiness()?;
         match self.peers.has_begun() {
             true => Ok(()),

@@ -8,10 +8,7 @@ use quorate_rate_limiter_core::{Act, Algorithm, Ask, Purpose, Quota, Unit, Windo
 use quorate_resp::{Args, Parser, Reply, Version, integer};
 
 use crate::headers::seconds;
-use crate::limiter::Limiter;
-
-/// So many are decided on together.
-const TOGETHER: usize = 256;
+use crate::limiter::{Limiter, TOGETHER};
 
 /// What is wrong with a request.
 type Wrong = &'static str;

@@ -1,0 +1,155 @@
+//! A call of gRPC with one message each way. tonic's own servers wait without end for the rest of a message, and hold what came of
+//! it outside of any budget.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use ::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
+use ::http::{HeaderMap, HeaderName, HeaderValue};
+use axum::body::Body;
+use axum::response::Response;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use prost::Message;
+use quorate_node::http::admission::{Admission, Admitted, Held};
+use tokio::time::timeout;
+use tonic::Status;
+use tonic::metadata::GRPC_CONTENT_TYPE;
+
+use crate::http::PATIENCE;
+
+/// Before a message: whether it is compressed, and its length.
+const PREFIX: usize = 5;
+
+/// What reads requests.
+pub struct Unary {
+    /// Who is waited for.
+    pub admission: Arc<Admission>,
+    /// The largest message.
+    pub max_request_bytes: usize,
+}
+
+impl Unary {
+    /// The message of a request.
+    pub async fn read<M: Message + Default>(&self, held: &Held, body: Body) -> Result<M, Status> {
+        let read = timeout(PATIENCE, self.message(held, body)).await;
+        read.map_err(|_| Status::deadline_exceeded("the message came too slowly"))?
+    }
+
+    async fn message<M: Message + Default>(
+        &self,
+        held: &Held,
+        mut body: Body,
+    ) -> Result<M, Status> {
+        let (mut bytes, mut admitted) = (Vec::new(), None);
+        while let Some(Ok(frame)) = body.frame().await {
+            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
+            let Some((prefix, rest)) = bytes.split_first_chunk() else {
+                continue;
+            };
+            let length = self.length(*prefix)?;
+            if let Some(message) = rest.get(..length) {
+                return M::decode(message).map_err(|error| Status::internal(error.to_string()));
+            }
+            if admitted.is_none() {
+                admitted = Some(self.admit(held, length)?);
+            }
+        }
+        Err(Status::internal("the request ends before its message"))
+    }
+
+    fn length(&self, [compressed, length @ ..]: [u8; PREFIX]) -> Result<usize, Status> {
+        match u32::from_be_bytes(length) as usize {
+            _ if compressed != 0 => Err(Status::unimplemented("send the message uncompressed")),
+            length if length <= self.max_request_bytes => Ok(length),
+            _ => Err(Status::resource_exhausted(
+                "the message is longer than max-request-bytes",
+            )),
+        }
+    }
+
+    fn admit(&self, held: &Held, length: usize) -> Result<Admitted, Status> {
+        let told = HeaderMap::from_iter([(CONTENT_LENGTH, length.into())]);
+        let admitted = self
+            .admission
+            .admit(held, &told, length, "body", "max-request-bytes");
+        admitted.map_err(|refusal| Status::resource_exhausted(refusal.problem.detail))
+    }
+}
+
+/// What the caller gets.
+pub fn reply(answer: Result<impl Message, Status>) -> Response {
+    let message = match answer {
+        Ok(message) => message.encode_to_vec(),
+        Err(status) => return status.into_http(),
+    };
+    let bytes = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
+    let trailers = HeaderMap::from_iter([(
+        HeaderName::from_static("grpc-status"),
+        HeaderValue::from_static("0"),
+    )]);
+    // Mapped, it tells no length: some clients would take that for the end, and miss the trailers.
+    let body = Full::new(Bytes::from(bytes)).map_frame(|frame| frame);
+    let mut response = Response::new(Body::new(body.with_trailers(ready(Some(Ok(trailers))))));
+    response
+        .headers_mut()
+        .insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::pin::pin;
+
+    use futures::{StreamExt, poll, stream};
+    use proptest::prelude::*;
+    use tonic::Code;
+
+    use super::*;
+
+    /// Of these bytes, one at a time, after which the client is silent.
+    async fn read(unary: &Unary, bytes: &'static [u8]) -> Result<String, Code> {
+        let pieces = stream::iter(bytes.chunks(1).map(Ok::<_, Infallible>));
+        let body = Body::from_stream(pieces.chain(stream::pending()));
+        let read = unary.read(&Held::default(), body).await;
+        read.map_err(|status| status.code())
+    }
+
+    fn unary() -> Unary {
+        Unary {
+            admission: Arc::new(Admission::new(8, 16)),
+            max_request_bytes: 16,
+        }
+    }
+
+    #[tokio::test]
+    async fn half_a_message_counts_for_the_budget_until_it_is_given_up() {
+        const WHOLE: &[u8] = b"\0\0\0\0\x03\x0a\x01a";
+        let unary = unary();
+        assert_eq!(
+            read(&unary, b"\0\0\0\0\x11").await,
+            Err(Code::ResourceExhausted)
+        );
+        assert_eq!(
+            read(&unary, b"\x01\0\0\0\0").await,
+            Err(Code::Unimplemented)
+        );
+        let mut half = pin!(read(&unary, b"\0\0\0\0\x10\x0a"));
+        assert!(poll!(&mut half).is_pending());
+        assert_eq!(read(&unary, WHOLE).await, Err(Code::ResourceExhausted));
+        assert_eq!(half.await, Err(Code::DeadlineExceeded));
+        assert_eq!(read(&unary, WHOLE).await, Ok("a".into()));
+    }
+
+    proptest! {
+        #[test]
+        fn no_bytes_make_it_panic(length in 0_u8..20, rest in prop::collection::vec(any::<u8>(), 0..20)) {
+            let (unary, held) = (unary(), Held::default());
+            let body = Body::from([&[0, 0, 0, 0, length], &rest[..]].concat());
+            let read = unary.message::<crate::proto::RateLimitRequest>(&held, body);
+            let read = futures::FutureExt::now_or_never(read).unwrap();
+            prop_assert!(read.is_err() || usize::from(length) <= rest.len().min(16));
+        }
+    }
+}
