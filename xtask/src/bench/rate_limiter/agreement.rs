@@ -33,6 +33,9 @@ pub struct Agreement {
     pub requests: u32,
     pub allowed: u32,
     pub agreed: u32,
+    /// Members decide when a request comes, and the reference when it left: from 13 ms between the two, which is how near a
+    /// request comes to a token, both may be right and differ.
+    pub slowest: Duration,
 }
 
 /// A bucket in its plainest form.
@@ -65,6 +68,7 @@ async fn all(members: &[String]) -> Result<Agreement> {
         all.requests += one.requests;
         all.allowed += one.allowed;
         all.agreed += one.agreed;
+        all.slowest = all.slowest.max(one.slowest);
     }
     Ok(all)
 }
@@ -99,8 +103,10 @@ async fn ask(user: u32, members: Vec<String>, start: Instant) -> Result<Agreemen
         let request = Request::post("/api/v1/check")
             .header(header::HOST, &members[at])
             .body(Full::new(body.clone()))?;
-        let expected = reference.admits(Instant::now());
+        let left = Instant::now();
+        let expected = reference.admits(left);
         let response = connections[at].send_request(request).await?;
+        all.slowest = all.slowest.max(left.elapsed());
         let status = response.status();
         response.into_body().collect().await?;
         let is_allowed = status == StatusCode::OK;

@@ -292,10 +292,11 @@ fn agree(members: &[Member], out: &mut Out) -> Result<()> {
     let addresses = members.iter().map(|it| format!("{}:8081", it.address));
     let found = agreement::judge(&addresses.collect::<Vec<_>>())?;
     out.line(&format!(
-        "three members decided as one counter that sees all on {:.2} % of {} requests, of which {} went on",
+        "three members decided as one counter that sees all on {:.2} % of {} requests, of which {} went on; the slowest took {:.1?}",
         f64::from(found.agreed) * 100.0 / f64::from(found.requests.max(1)),
         found.requests,
-        found.allowed
+        found.allowed,
+        found.slowest
     ))
 }
 

@@ -58,11 +58,12 @@ impl Programs {
     }
 }
 
-/// Rules as ours has them, of which one holds for each path.
+/// Rules as ours has them, of which one holds for each path. Windows are fixed, as those of the others: a bucket of this size
+/// would be full again at once, and take no memory.
 pub fn rules(count: u32) -> serde_json::Value {
     let rules = (0..count).map(|rule| {
         json!({
-            "name": format!("rule-{rule}"), "by": ["user"], "limit": LIMIT, "unit": "Hour",
+            "name": format!("rule-{rule}"), "by": ["user"], "limit": LIMIT, "unit": "Hour", "algorithm": "FixedWindow",
             "when": [{ "key": "path", "value": format!("/{rule}") }],
         })
     });
@@ -92,14 +93,14 @@ impl Peer {
         member.args(["--bind-address", "127.0.79.11", "--log-filter", "error"]);
         member.arg("--rules-file").arg(file);
         member.arg(format!("--max-counters={COUNTERS}"));
-        Self::start("ours", "127.0.79.11:8081", vec![member])
+        Self::start("ours", "127.0.79.11:8081", member)
     }
 
     /// A service that does nothing.
     pub fn empty(programs: &Programs) -> Result<Self> {
         let mut empty = pinned(&programs.peers);
         empty.args(["empty", "--address", "127.0.79.12:8081"]);
-        Self::start("empty", "127.0.79.12:8081", vec![empty])
+        Self::start("empty", "127.0.79.12:8081", empty)
     }
 
     /// Limitador's library.
@@ -108,7 +109,7 @@ impl Peer {
         server.args(["limitador", "--address", "127.0.79.13:8081"]);
         server.arg(format!("--rules={count}"));
         server.arg(format!("--counters={COUNTERS}"));
-        Self::start("Limitador", "127.0.79.13:8081", vec![server])
+        Self::start("Limitador", "127.0.79.13:8081", server)
     }
 
     /// Envoy's own, with its Redis.
@@ -142,21 +143,22 @@ impl Peer {
             ("GRPC_HOST", host),
             ("DEBUG_HOST", host),
         ]);
-        Self::start("Envoy's", "127.0.79.14:8081", vec![redis, service])
+        // It ends where it finds no Redis.
+        let mut redis = Self::start("Redis", "127.0.79.14:6379", redis)?;
+        let mut both = Self::start("Envoy's", "127.0.79.14:8081", service)?;
+        both.processes.append(&mut redis.processes);
+        Ok(both)
     }
 
-    fn start(name: &'static str, address: &str, commands: Vec<Command>) -> Result<Self> {
+    fn start(name: &'static str, address: &str, mut command: Command) -> Result<Self> {
+        let process = command
+            .spawn()
+            .with_context(|| format!("{name}: taskset"))?;
         let mut peer = Self {
             name,
             address: address.to_owned(),
-            processes: Vec::new(),
+            processes: vec![process],
         };
-        for mut command in commands {
-            let process = command
-                .spawn()
-                .with_context(|| format!("{name}: taskset"))?;
-            peer.processes.push(process);
-        }
         let begun = Instant::now();
         while TcpStream::connect(address).is_err() {
             for process in &mut peer.processes {

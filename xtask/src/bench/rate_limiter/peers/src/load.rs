@@ -1,11 +1,13 @@
 //! Clients by gRPC: each has one call under way, in a closed loop or by the clock.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use hdrhistogram::Histogram;
 use serde_json::json;
+use tokio::sync::Semaphore;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::batch::RateLimitBatchRequest;
@@ -51,6 +53,17 @@ struct Found {
     checks: u64,
 }
 
+/// Tells each client when it is his turn. It never sleeps: tokio's timers are up to two milliseconds late, which would count as the
+/// server's.
+async fn pace(turns: Vec<Arc<Semaphore>>, rate: f64, start: Instant) {
+    for (call, turn) in turns.iter().cycle().enumerate() {
+        while start.elapsed().as_secs_f64() < call as f64 / rate {
+            tokio::task::yield_now().await;
+        }
+        turn.add_permits(1);
+    }
+}
+
 impl Load {
     /// Runs it, and prints what was found.
     pub async fn run(self) -> Result<()> {
@@ -61,9 +74,19 @@ impl Load {
             channels.push(endpoint.tcp_nodelay(true).connect().await?);
         }
         let start = Instant::now();
+        let turns = (0..self.clients).map(|_| Arc::new(Semaphore::new(0)));
+        let turns: Vec<_> = turns.collect();
+        if self.rate > 0.0 {
+            tokio::spawn(pace(turns.clone(), self.rate, start));
+        }
         let clients = (0..self.clients).map(|number| {
             let channel = channels[number % channels.len()].clone();
-            tokio::spawn(self.clone().client(number as u64, channel, start))
+            tokio::spawn(self.clone().client(
+                number as u64,
+                channel,
+                start,
+                Arc::clone(&turns[number]),
+            ))
         });
         let clients: Vec<_> = clients.collect();
         let mut all = Found {
@@ -85,7 +108,13 @@ impl Load {
         Ok(())
     }
 
-    async fn client(self, number: u64, channel: Channel, start: Instant) -> Result<Found> {
+    async fn client(
+        self,
+        number: u64,
+        channel: Channel,
+        start: Instant,
+        turn: Arc<Semaphore>,
+    ) -> Result<Found> {
         let mut one = RateLimitServiceClient::new(channel.clone());
         let mut many = RateLimitBatchServiceClient::new(channel);
         let (mut latency_us, mut checks) = (Histogram::new(3)?, 0);
@@ -96,7 +125,7 @@ impl Load {
                 // One that is late counts from when it should have left.
                 let due = (call * step + number) as f64 / self.rate;
                 from = start + Duration::from_secs_f64(due);
-                tokio::time::sleep_until(from.into()).await;
+                turn.acquire().await?.forget();
             }
             let first = (call * step + number) * size;
             let is_over = match self.each_once {
