@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_group::{GroupAccess, GroupHandle};
 use quorate_group_core::{Reply, Request, Write};
-use quorate_rate_limiter_core::ring::{Command, Id, Machine, Ring, read_ring, read_rules};
+use quorate_rate_limiter_core::ring::{Command, Id, LAPSE, Machine, Ring, read_ring, read_rules};
 use quorate_wire::{GroupStatus, Role};
 use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
@@ -53,9 +53,11 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
             peers.learn(ring.clone(), Some(asked));
             let own = peers.wants(&ring);
             let status = group.status();
+            let out = status.as_ref().filter(|_| peers.is_at_rest());
+            let out = out.and_then(|status| taken_out(&ring, status));
             let gone = status.map(|status| gone(&ring, &status, &mut missing, peers.now()));
             let gone = gone.into_iter().flatten();
-            for command in own.into_iter().chain(rules).chain(gone) {
+            for command in own.into_iter().chain(rules).chain(gone).chain(out) {
                 let write = Write {
                     session: None,
                     command: Machine::encode(&command),
@@ -67,6 +69,7 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
         } else if peers.leaves.is_cancelled()
             && last_read + GIVEN_UP < peers.now()
             && peers.has_followed()
+            && !peers.may_be_next()
         {
             // The others are gone too, or this member is none of the group any more.
             peers.has_left.cancel();
@@ -98,6 +101,19 @@ fn latest(group: &GroupHandle, rulebook: &Rulebook) -> Option<(Ring, Option<Comm
 }
 
 impl Peers {
+    /// Whether what was handed over at the last change has arrived: it would be lost with one who leaves before.
+    fn is_at_rest(&self) -> bool {
+        let (seat, now) = (lock(&self.seat), self.now());
+        seat.is_settled(now) && !seat.changed_within(now, RETRY)
+    }
+
+    /// Whether it is still in a ring that others are leaving in turn.
+    fn may_be_next(&self) -> bool {
+        let seat = lock(&self.seat);
+        let takes_part = seat.ring().is_some_and(|ring| ring.has(seat.id()));
+        takes_part && seat.changed_within(self.now(), LAPSE + 2 * RENEW)
+    }
+
     /// Whether all is handed over that is another's by the ring that it knows.
     fn has_followed(&self) -> bool {
         self.followed.load(Ordering::Relaxed) == self.ring().version
@@ -122,7 +138,16 @@ impl Peers {
     }
 }
 
-/// Those who have been away for too long, or were taken out of the group; only the leader knows of any.
+/// One who is none of the group any more, as its leader knows. His pod is about to end: he hands over now or never.
+fn taken_out(ring: &Ring, group: &GroupStatus) -> Option<Command> {
+    let members = &group.configuration.members;
+    let is_out = |id: &Id| members.iter().all(|it| it.name != id.name);
+    let out = ring.ids().find(is_out);
+    out.filter(|_| group.role == Role::Leader)
+        .map(Command::Leave)
+}
+
+/// Those who have been away for too long; only the leader knows of any.
 fn gone(ring: &Ring, group: &GroupStatus, missing: &mut Missing, now: Duration) -> Vec<Command> {
     let is_there = |name: &str| {
         let mut members = group.configuration.members.iter();
@@ -136,17 +161,7 @@ fn gone(ring: &Ring, group: &GroupStatus, missing: &mut Missing, now: Duration) 
             (id, since)
         })
         .collect();
-    // Its pod is about to end: it hands over now or never.
-    let is_out = |id: &Id| {
-        group
-            .configuration
-            .members
-            .iter()
-            .all(|it| it.name != id.name)
-    };
-    let late = missing
-        .iter()
-        .filter(|(id, since)| is_out(id) || **since + AWAY <= now);
+    let late = missing.iter().filter(|(_, since)| **since + AWAY <= now);
     late.map(|(id, _)| Command::Leave(id.clone())).collect()
 }
 
@@ -207,8 +222,9 @@ mod tests {
         let left = gone(&ring, &group, &mut missing, second + AWAY);
         assert_eq!(left, [Command::Leave(id)]);
         // Who is none of the group any more is not waited for.
+        assert_eq!(taken_out(&ring, &group), None);
         group.configuration.members.pop();
-        assert_eq!(gone(&ring, &group, &mut Missing::new(), second), left);
+        assert_eq!(taken_out(&ring, &group).as_slice(), left);
         group.role = Role::Follower;
         assert_eq!(gone(&ring, &group, &mut missing, second * 60), []);
     }

@@ -127,9 +127,10 @@ impl Peers {
         }
         let before = seat.ring().cloned().unwrap_or_default();
         let mut lines = lock(&self.lines);
-        for (_, line) in lines.iter().filter(|it| !ring.members.contains_key(it.0)) {
+        if before.version < ring.version {
             // Who was taken out of the group reads the ring no more, and still has counters to hand over.
-            line.tell(&Notice::Ring(ring.clone()));
+            let shown = Notice::Ring(ring.clone());
+            lines.values().for_each(|line| line.tell(&shown));
         }
         lines.retain(|name, _| ring.members.contains_key(name));
         let others = ring.members.keys();
