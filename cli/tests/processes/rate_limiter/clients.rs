@@ -8,6 +8,7 @@ use super::{DEADLINE, sh, start};
 use crate::turn::turn;
 
 const GHZ: &str = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
+const GRPCURL: &str = "github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4";
 /// Of the limiter that Envoy's makers wrote.
 const CLIENT: &str =
     "github.com/envoyproxy/ratelimit/src/client_cmd@v1.4.1-0.20260122083618-3fb702589d36";
@@ -25,7 +26,7 @@ echo "$folder/{name}""#
 }
 
 #[test]
-#[ignore = "ghz and Envoy's client must be compiled, for minutes: make soak PART=processes"]
+#[ignore = "ghz, grpcurl and Envoy's client must be compiled, for minutes: make soak PART=processes"]
 fn clients_that_others_wrote_find_the_service_and_its_limits() -> Result<()> {
     let _turn = turn();
     let (ghz, client) = (built("ghz", GHZ)?, built("client_cmd", CLIENT)?);
@@ -41,9 +42,15 @@ fn clients_that_others_wrote_find_the_service_and_its_limits() -> Result<()> {
         .map(|it| it.contains("overall_code:OVER_LIMIT"));
     ensure!(refused == [false, false, true], "{answers:?}");
 
-    // It has no files: messages and methods come by reflection.
+    // They have no files: messages and methods come by reflection.
     let body = json!({ "domain": "shop", "descriptors": [{ "entries": [{ "key": "user", "value": "bob" }] }] });
     let method = "envoy.service.ratelimit.v3.RateLimitService.ShouldRateLimit";
+    let grpcurl = built("grpcurl", GRPCURL)?;
+    let said = sh(&format!(
+        "timeout 60 {grpcurl} -plaintext -d '{body}' {address} {method}"
+    ))?;
+    let said: Value = serde_json::from_str(&said)?;
+    ensure!(said["statuses"][0]["limitRemaining"] == 1, "{said}");
     let load = format!(
         "{ghz} --insecure --call {method} -d '{body}' -n {REQUESTS} -c 20 -O json {address}"
     );

@@ -2,6 +2,7 @@
 
 mod clients;
 mod envoy;
+mod faults;
 mod peers;
 
 use std::path::Path;

@@ -1,0 +1,267 @@
+//! Users who have used up their limits ask on through faults: how many more go on is held against what is promised.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_world::rate_limiter::{LIMIT, Questions, add, allowed, allowed_by, spec};
+use quorate_world::{Crash, Cut, Expect, Fault, Forgetful, Load, Member, Up, condition, signal};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{DEADLINE, KIND, sh, start, written};
+use crate::turn::turn;
+
+/// Key, sharing and unit. All refuse while an owner is away, so that their bounds hold on a slow machine too.
+const RULES: [(&str, &str, &str); 4] = [
+    ("owned", "Owner", "Hour"),
+    ("lent", "Lease", "Hour"),
+    ("told", "Gossip", "Hour"),
+    ("daily", "Owner", "Day"),
+];
+/// How many more of one user may go on by each of them.
+type Bounds = [usize; RULES.len()];
+const NONE: Bounds = [0; 4];
+const OWNER_LOST: Bounds = [LIMIT, LIMIT, 0, 0];
+/// Members that begin with nothing may each let a limit through before they hear of each other.
+const ALL_LOST: Bounds = [LIMIT, LIMIT, 3 * LIMIT, 0];
+
+fn strict() -> Value {
+    let mut spec = spec();
+    let rules = RULES.map(|(key, sharing, unit)| {
+        json!({
+            "name": key, "by": [key], "limit": LIMIT, "unit": unit, "algorithm": "SlidingLog",
+            "sharing": sharing, "onPartition": "Deny",
+        })
+    });
+    spec["rules"].as_array_mut().unwrap().extend(rules);
+    spec
+}
+
+fn url(member: &Member) -> String {
+    format!("http://{}:8081", member.address)
+}
+
+/// Three members under load.
+struct Limiter {
+    load: Load,
+    up: Up,
+}
+
+impl Limiter {
+    fn start(folder: &TempDir, faults: usize) -> Result<Self> {
+        let up = start(folder.path(), &strict())?;
+        let mut first = More::default();
+        first.use_up(&up)?;
+        ensure!(first.0.iter().flatten().all(|it| *it > 0), "{:?}", first.0);
+        let rest = Duration::from_millis(50);
+        let load = Load::start(
+            "rate limiter",
+            up.endpoints(KIND, "demo")?,
+            Questions { rest, faults },
+        )?;
+        Ok(Self { load, up })
+    }
+
+    /// One fault: `inject` returns when it is over.
+    fn suffer(
+        &self,
+        fault: &str,
+        most: Bounds,
+        inject: impl FnOnce() -> Result<()> + Send,
+    ) -> Result<()> {
+        let mut more = More::default();
+        self.load.window(fault, Expect::Service, || {
+            // Ready or not: not every client asks for that.
+            let members = self.up.members()?;
+            std::thread::scope(|scope| {
+                let injected = scope.spawn(inject);
+                let mut members = members.iter().cycle();
+                self.up.wait("the fault is over", 5 * DEADLINE, || {
+                    // Who does not answer has let nobody through.
+                    let _ = more.ask(members.next().context("a member")?, 1);
+                    Ok(injected.is_finished())
+                })?;
+                injected.join().unwrap()
+            })?;
+            more.use_up(&self.up)
+        })?;
+        let more = more.0.map(|users| users.into_iter().max().unwrap_or(0));
+        println!("rate limiter: {fault}: {more:?} more went on, of {most:?} that may");
+        let holds = more.iter().zip(most).all(|(more, most)| *more <= most);
+        ensure!(holds, "{fault}: {more:?} more went on by {RULES:?}");
+        Ok(())
+    }
+
+    fn finish(self) -> Result<()> {
+        self.load.finish(&self.up.endpoints(KIND, "demo")?)
+    }
+}
+
+/// What went on, by rule and user.
+#[derive(Default)]
+struct More([Vec<usize>; RULES.len()]);
+
+impl More {
+    fn ask(&mut self, member: &Member, requests: usize) -> Result<()> {
+        for ((key, ..), sum) in RULES.iter().zip(&mut self.0) {
+            let more = allowed_by(key, &[url(member)], requests)?;
+            sum.resize(more.len(), 0);
+            add(sum, &more);
+        }
+        Ok(())
+    }
+
+    /// Until everybody is refused by a counter, and not for want of its owner.
+    fn use_up(&mut self, up: &Up) -> Result<()> {
+        up.wait_ready(KIND, "demo", DEADLINE)?;
+        up.wait("all decide together, and refuse", DEADLINE, || {
+            let members = up.members()?;
+            let alone = || -> Result<Vec<String>> {
+                let of = |it: &Member| {
+                    let metrics = format!("curl -sS http://{}:7073/metrics", it.address);
+                    sh(&format!(
+                        "{metrics} | grep ^quorate_rate_limiter_alone_total"
+                    ))
+                };
+                members.iter().map(of).collect()
+            };
+            let before = (self.0.clone(), alone()?);
+            members.iter().try_for_each(|it| self.ask(it, LIMIT))?;
+            Ok(before == (self.0.clone(), alone()?))
+        })
+    }
+}
+
+fn wait_replaced(up: &Up, old: &[Member]) -> Result<()> {
+    up.wait_restarted(old, 3 * DEADLINE)?;
+    up.wait("all serve", DEADLINE, || {
+        Ok(up.members()?.iter().all(is_ready))
+    })
+}
+
+/// As the kubelet asks.
+fn is_ready(member: &Member) -> bool {
+    sh(&format!("curl -fsS http://{}:7073/readyz", member.address)).is_ok()
+}
+
+fn volume(member: &Member) -> PathBuf {
+    format!("default/data-{}", member.name).into()
+}
+
+/// Until each has written its counters anew.
+fn wait_written(up: &Up, disk: &Forgetful) -> Result<()> {
+    let find = format!(
+        "find {} -ignore_readdir_race -name counters",
+        disk.path().display()
+    );
+    sh(&format!("{find} -delete"))?;
+    up.wait("counters are on disk", DEADLINE, || {
+        Ok(sh(&find)?.lines().count() == 3)
+    })
+}
+
+#[test]
+#[ignore = "takes minutes: make soak PART=processes"]
+fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
+    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let disk = Forgetful::mount(&folder.path().join("state/volumes"), 4 << 30)?;
+    let limiter = Limiter::start(&folder, 5)?;
+    let (up, members) = (&limiter.up, limiter.up.members()?);
+    wait_written(up, &disk)?;
+    limiter.suffer("one is stopped", OWNER_LOST, || {
+        signal(members[0].pid, Signal::STOP)?;
+        limiter
+            .load
+            .wait_served_meanwhile()
+            .and(signal(members[0].pid, Signal::CONT))
+    })?;
+    wait_written(up, &disk)?;
+    limiter.suffer("one is cut off", OWNER_LOST, || {
+        let cut = Cut::between(
+            members[1].address,
+            &[members[0].address, members[2].address],
+        )?;
+        limiter.load.wait_served_meanwhile()?;
+        cut.heal()
+    })?;
+    up.wait(
+        "connections from before the cut are gone",
+        3 * DEADLINE,
+        || {
+            let open = sh(&format!("ss -Htn src {}:7074", members[1].address))?;
+            Ok(open.lines().count() == 2)
+        },
+    )?;
+    wait_written(up, &disk)?;
+    limiter.suffer("one is killed", OWNER_LOST, || {
+        signal(members[2].pid, Signal::KILL)?;
+        wait_replaced(up, &members[2..])
+    })?;
+    limiter.suffer("all disks are full", NONE, || {
+        members
+            .iter()
+            .try_for_each(|it| disk.ail(&volume(it), Fault::Room(0)))?;
+        let borne = limiter.load.wait_served_meanwhile();
+        disk.mend();
+        borne
+    })?;
+    wait_written(up, &disk)?;
+    limiter.suffer("all are killed, un-synced bytes lost", ALL_LOST, || {
+        up.lose_power(&disk, Crash::Lose, DEADLINE)?;
+        wait_replaced(up, &members)
+    })?;
+    limiter.finish()
+}
+
+#[test]
+#[ignore = "takes a minute: make soak PART=processes"]
+fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
+    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let limiter = Limiter::start(&folder, 1)?;
+    let (up, mut spec) = (&limiter.up, strict());
+    for replicas in [5, 3] {
+        spec["replicas"] = replicas.into();
+        limiter.suffer(&format!("{replicas} members"), NONE, || {
+            up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
+            up.wait("so many run", DEADLINE, || {
+                Ok(up.members()?.len() == replicas)
+            })?;
+            up.wait_ready(KIND, "demo", DEADLINE)
+        })?;
+    }
+    spec["logging"] = json!({ "format": "Json" });
+    limiter.suffer("a rolling upgrade", NONE, || {
+        let old = up.members()?;
+        up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
+        wait_replaced(up, &old)
+    })?;
+    limiter.finish()
+}
+
+#[test]
+#[ignore = "takes half a minute: make soak PART=processes"]
+fn without_a_majority_a_member_serves_its_share() -> Result<()> {
+    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let up = start(folder.path(), &spec())?;
+    let members = up.members()?;
+    let [a, b, c] = [0, 1, 2].map(|at| members[at].address);
+    let _cuts = [Cut::between(a, &[b, c])?, Cut::between(b, &[c])?];
+    up.wait("the resource says so", DEADLINE, || {
+        let resource = up.get(KIND, "demo")?;
+        let ready = condition(&resource, "Ready");
+        Ok(ready.is_some_and(|it| it.0 == "False")
+            && resource["status"]["members"][1]["ready"] == false)
+    })?;
+    ensure!(is_ready(&members[1]), "a Service would have nobody to ask");
+    // Another process has never seen the ring.
+    signal(members[0].pid, Signal::KILL)?;
+    let mut share = Vec::new();
+    up.wait("it answers again", DEADLINE, || {
+        share = allowed(&[url(&members[0])], LIMIT)?;
+        Ok(true)
+    })?;
+    ensure!(share.iter().all(|it| *it == LIMIT / 3), "{share:?}");
+    Ok(())
+}
