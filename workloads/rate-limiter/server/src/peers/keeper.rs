@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorate_group::{GroupAccess, GroupHandle};
 use quorate_group_core::{Reply, Request, Write};
-use quorate_rate_limiter_core::ring::{Command, Id, Machine, Ring, read_ring, read_rules};
+use quorate_rate_limiter_core::ring::{Command, Id, LAPSE, Machine, Ring, read_ring, read_rules};
 use quorate_wire::{GroupStatus, Role};
 use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
@@ -22,7 +22,7 @@ const RENEW: Duration = Duration::from_millis(300);
 const RETRY: Duration = Duration::from_millis(50);
 /// After a change that this member proposed, which is to be seen.
 const AT_ONCE: Duration = Duration::from_millis(5);
-/// A member that is to stop and cannot read the ring for so long hands nothing over.
+/// A member that is to stop and cannot read the ring for so long waits for no other one.
 const GIVEN_UP: Duration = Duration::from_secs(1);
 /// Whoever is back sooner keeps what is its own.
 const AWAY: Duration = Duration::from_secs(3);
@@ -34,6 +34,12 @@ type Missing = BTreeMap<Id, Duration>;
 pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle) {
     let (mut missing, mut last_read) = (Missing::new(), peers.now());
     loop {
+        if !peers.has_begun()
+            && let Some(status) = group.status()
+        {
+            // Its disk tells that, also where no ring can be read.
+            peers.count_members(status.configuration.members.len());
+        }
         let asked = peers.now();
         let read = timeout(RENEW, group.request(Request::Read)).await;
         let ring = match read {
@@ -47,9 +53,11 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
             peers.learn(ring.clone(), Some(asked));
             let own = peers.wants(&ring);
             let status = group.status();
+            let out = status.as_ref().filter(|_| peers.is_at_rest());
+            let out = out.and_then(|status| taken_out(&ring, status));
             let gone = status.map(|status| gone(&ring, &status, &mut missing, peers.now()));
             let gone = gone.into_iter().flatten();
-            for command in own.into_iter().chain(rules).chain(gone) {
+            for command in own.into_iter().chain(rules).chain(gone).chain(out) {
                 let write = Write {
                     session: None,
                     command: Machine::encode(&command),
@@ -58,7 +66,11 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
                 let _ = timeout(RENEW, group.request(Request::Write(write))).await;
                 rest = AT_ONCE;
             }
-        } else if peers.leaves.is_cancelled() && last_read + GIVEN_UP < peers.now() {
+        } else if peers.leaves.is_cancelled()
+            && last_read + GIVEN_UP < peers.now()
+            && peers.has_followed()
+            && !peers.may_be_next()
+        {
             // The others are gone too, or this member is none of the group any more.
             peers.has_left.cancel();
         }
@@ -89,13 +101,30 @@ fn latest(group: &GroupHandle, rulebook: &Rulebook) -> Option<(Ring, Option<Comm
 }
 
 impl Peers {
+    /// Whether what was handed over at the last change has arrived: it would be lost with one who leaves before.
+    fn is_at_rest(&self) -> bool {
+        let (seat, now) = (lock(&self.seat), self.now());
+        seat.is_settled(now) && !seat.changed_within(now, RETRY)
+    }
+
+    /// Whether it is still in a ring that others are leaving in turn.
+    fn may_be_next(&self) -> bool {
+        let seat = lock(&self.seat);
+        let takes_part = seat.ring().is_some_and(|ring| ring.has(seat.id()));
+        takes_part && seat.changed_within(self.now(), LAPSE + 2 * RENEW)
+    }
+
+    /// Whether all is handed over that is another's by the ring that it knows.
+    fn has_followed(&self) -> bool {
+        self.followed.load(Ordering::Relaxed) == self.ring().version
+    }
+
     /// What this member would change of the ring: it takes part until it is told to stop.
     fn wants(&self, ring: &Ring) -> Option<Command> {
         let id = self.id();
         if self.leaves.is_cancelled() {
             let is_last = ring.members.keys().all(|name| *name == id.name);
-            let has_followed = self.followed.load(Ordering::Relaxed) == ring.version;
-            if is_last || !ring.has(&id) && has_followed {
+            if is_last || !ring.has(&id) && self.has_followed() {
                 self.has_left.cancel();
             }
             let leaves = ring.has(&id) && !is_last;
@@ -107,6 +136,15 @@ impl Peers {
             id,
         })
     }
+}
+
+/// One who is none of the group any more, as its leader knows. His pod is about to end: he hands over now or never.
+fn taken_out(ring: &Ring, group: &GroupStatus) -> Option<Command> {
+    let members = &group.configuration.members;
+    let is_out = |id: &Id| members.iter().all(|it| it.name != id.name);
+    let out = ring.ids().find(is_out);
+    out.filter(|_| group.role == Role::Leader)
+        .map(Command::Leave)
 }
 
 /// Those who have been away for too long; only the leader knows of any.
@@ -162,7 +200,11 @@ mod tests {
             caught_up: true,
             level: 1,
             configuration: ConfigurationStatus {
-                members: vec![member("a-0", true), member("a-1", false)],
+                members: vec![
+                    member("a-0", true),
+                    member("a-1", false),
+                    member("a-2", false),
+                ],
                 ..ConfigurationStatus::default()
             },
         };
@@ -179,6 +221,10 @@ mod tests {
         };
         let left = gone(&ring, &group, &mut missing, second + AWAY);
         assert_eq!(left, [Command::Leave(id)]);
+        // Who is none of the group any more is not waited for.
+        assert_eq!(taken_out(&ring, &group), None);
+        group.configuration.members.pop();
+        assert_eq!(taken_out(&ring, &group).as_slice(), left);
         group.role = Role::Follower;
         assert_eq!(gone(&ring, &group, &mut missing, second * 60), []);
     }
