@@ -110,7 +110,7 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
         demo.patch(&json!({ "logging": { "filter": "warn" } }))?;
         wait("the upgrade is refused", || {
             let told = demo.resource()?["status"]["conditions"].to_string();
-            ensure!(told.contains("BudgetBurns"), "{told}");
+            ensure!(told.contains("somebody is paged"), "{told}");
             Ok(Some(()))
         })?;
         load.wait_served()?;
