@@ -84,6 +84,7 @@ fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
         if let Ok(Round::Done { refusals, .. }) = round {
             standing = refusals;
         }
+        world.explain();
         promote(world);
         world.pass(if still < QUICK { 1 } else { 30 })?;
         still = if world.moves > moves { 0 } else { still + 1 };
@@ -145,8 +146,8 @@ fn ending(world: &World) -> Ending {
 
 #[cfg(test)]
 mod tests {
-    use quorate_plan::Observed;
     use quorate_plan::testing::all;
+    use quorate_plan::{Budget, Observed};
 
     use super::*;
 
@@ -179,12 +180,16 @@ mod tests {
 
     /// What runs when a resource was made, and its status.
     fn running(kind: &'static dyn AnyKind, members: &[i32]) -> (Value, Before) {
-        let resource = resource(kind, members, 1);
+        settled(kind, resource(kind, members, 1), Before::default())
+    }
+
+    /// The same when all is done that a resource asks for.
+    fn settled(kind: &'static dyn AnyKind, resource: Value, before: Before) -> (Value, Before) {
         let desired = kind
             .validate(&resource, &env())
             .unwrap_or_else(|e| panic!("{e}"));
         let now = Timestamp::UNIX_EPOCH;
-        let mut world = World::new(kind, &*desired, resource, Before::default(), env(), now);
+        let mut world = World::new(kind, &*desired, resource, before, env(), now);
         run(&mut world, kind).unwrap();
         let before = Before {
             observed: Imagined::new(&mut world).observed(),
@@ -295,6 +300,34 @@ mod tests {
     }
 
     #[test]
+    fn a_budget_that_burns_refuses_an_upgrade_and_not_the_way_back() {
+        for kind in all() {
+            let (members, name) = (sizes(kind), &kind.names().kind);
+            let (bad, before) = upgraded(kind, &members);
+            let (status, mut before) = settled(kind, bad, before);
+            before.observed.budget = Some(Budget {
+                left: 0.5,
+                burns: true,
+            });
+            let mut back = resource(kind, &members, 3);
+            back["status"] = status;
+            back["spec"]["rollout"] = json!({ "steps": [{ "members": 1, "pause": true }] });
+            let mut on = back.clone();
+            on["spec"]["image"] = json!("member:3");
+
+            let told = of(kind, on, before.clone());
+            let burns = |act: &Act| act.doing == Doing::Refuse("BudgetBurns".into());
+            assert!(told.acts.iter().any(burns), "{name}: {told:#?}");
+            assert!(who(&told, &Doing::Restart).is_empty(), "{name}: {told:#?}");
+
+            let told = of(kind, back, before);
+            assert!(told.ending.is_ready, "{name}: {told:#?}");
+            let asks = told.acts.iter().any(|act| act.doing == Doing::Ask);
+            assert!(!asks, "{name}: {told:#?}");
+        }
+    }
+
+    #[test]
     fn steps_are_analysed_and_a_person_is_asked() {
         for kind in all() {
             let members = sizes(kind);
@@ -304,6 +337,8 @@ mod tests {
             let told = of(kind, next, before);
             let name = &kind.names().kind;
             assert!(told.ending.is_ready, "{name}: {told:#?}");
+            let is_explained = told.acts.iter().all(|act| !act.why.is_empty());
+            assert!(is_explained, "{name}: {told:#?}");
             let asked = told.acts.iter().position(|act| act.doing == Doing::Ask);
             let restarts = |acts: &[Act]| {
                 let restarts = acts.iter().filter(|act| act.doing == Doing::Restart);

@@ -53,6 +53,7 @@ impl<'w> Imagined<'w> {
             claims: world.api.claims.clone(),
             objects: world.api.objects.values().cloned().collect(),
             secret: world.secret.clone(),
+            budget: world.budget,
             ..Observed::default()
         }
     }

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::ControllerRevision;
 use quorate_model::{is_ready, ordinal};
 use quorate_plan::imagined::Members;
 use quorate_plan::slo::Slo;
-use quorate_plan::{AnyDesired, AnyKind, Env, Observed};
+use quorate_plan::{AnyDesired, AnyKind, Budget, Env, Observed};
 use quorate_wire::CertificateFault;
 use serde_json::Value;
 
@@ -36,6 +36,7 @@ pub(crate) struct World {
     pub now: Timestamp,
     pub slo: Slo,
     pub secret: Option<CertificateFault>,
+    pub budget: Option<Budget>,
     rng: Rng,
     /// When each pod's process began, by the pod's UID.
     began: BTreeMap<String, Timestamp>,
@@ -67,6 +68,7 @@ impl World {
             claims,
             objects,
             secret,
+            budget,
             members: answers,
             ..
         } = before.observed;
@@ -94,6 +96,7 @@ impl World {
             now,
             slo: desired.slo(),
             secret,
+            budget,
             rng: Rng::with_seed(1),
             began: BTreeMap::new(),
             silent,
@@ -142,6 +145,14 @@ impl World {
             to: to.map(str::to_owned),
             why: why.to_owned(),
         });
+    }
+
+    /// An act of which no event told has the reason that the status of its round gives.
+    pub fn explain(&mut self) {
+        let why = self.progress().1.to_owned();
+        for act in self.acts.iter_mut().filter(|act| act.why.is_empty()) {
+            act.why.clone_from(&why);
+        }
     }
 
     /// A pod goes, and what is to run comes back.
