@@ -61,10 +61,16 @@ impl Prometheus {
 
     /// The names of the alerts that wake somebody now.
     pub fn pages(&self) -> Result<Vec<String>> {
+        self.firing(&["page"])
+    }
+
+    /// The names of those that are told now, with one of these severities.
+    pub fn firing(&self, severities: &[&str]) -> Result<Vec<String>> {
         let told = self.asked("alerts")?;
         let told = told["alerts"].as_array().context("alerts")?.iter();
-        let pages = told.filter(|it| it["state"] == "firing" && it["labels"]["severity"] == "page");
-        let names = pages.filter_map(|it| it["labels"]["alertname"].as_str());
+        let is_such = |it: &Value| severities.iter().any(|of| it["labels"]["severity"] == *of);
+        let firing = told.filter(|it| it["state"] == "firing" && is_such(it));
+        let names = firing.filter_map(|it| it["labels"]["alertname"].as_str());
         Ok(names.map(str::to_owned).collect())
     }
 }

@@ -1,12 +1,13 @@
 //! The experiments of `chaos-mesh/`, by Chaos Mesh itself: its webhooks judge all, and what it does to pods is done.
 
-use anyhow::{Context, Result};
-use quorate_world::Load;
+use anyhow::{Context, Result, ensure};
+use quorate_world::{Load, Prometheus};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, cluster as controlled, run, skipped, wait};
 use crate::demo::Demo;
 use crate::install::{Tier, path};
+use crate::watched::under_its_rules;
 
 /// None has a field that is unknown there, or a value that is refused.
 pub fn chaos_mesh_takes_the_experiments(cluster: &Cluster) -> Result<()> {
@@ -25,23 +26,27 @@ pub fn chaos_mesh_fails_members(demo: &Demo, load: &Load, tier: Tier) -> Result<
     if skipped("Chaos Mesh") {
         return Ok(());
     }
-    let files: &[&str] = match tier {
-        Tier::Fast => &["member-killed"],
-        Tier::Soak => &["member-killed", "member-gone", "no-quorum"],
-    };
-    let mut files = files.iter();
-    files.try_for_each(|file| {
-        comes_true(demo, load, &format!("chaos-mesh/raft-cluster/{file}.yaml"))
-    })
+    comes_true(demo, load, "member-killed", None)?;
+    match tier {
+        Tier::Fast => Ok(()),
+        Tier::Soak => ["member-gone", "no-quorum"].iter().try_for_each(|name| {
+            under_its_rules(demo, |prometheus| {
+                comes_true(demo, load, name, Some(prometheus))
+            })
+        }),
+    }
 }
 
-fn comes_true(demo: &Demo, load: &Load, file: &str) -> Result<()> {
+fn comes_true(demo: &Demo, load: &Load, name: &str, prometheus: Option<&Prometheus>) -> Result<()> {
+    let file = &format!("chaos-mesh/raft-cluster/{name}.yaml");
     let experiment = of_namespace(file, &demo.cluster.namespace)?;
     let metadata = &experiment["metadata"];
     let name = metadata["name"].as_str().context("its name")?;
     let expected = metadata["annotations"]["quorate.dev/expected-conditions"].as_str();
     let expected = expected.context("what is expected")?;
     let (kind, status) = expected.split_once('=').context("a condition")?;
+    let alerts = metadata["annotations"]["quorate.dev/expected-alerts"].as_str();
+    let alerts = alerts.context("which alerts are expected")?.split(", ");
     let told = || -> Result<Value> {
         let resource = demo.resource()?;
         let told = resource["status"]["conditions"].as_array();
@@ -61,6 +66,14 @@ fn comes_true(demo: &Demo, load: &Load, file: &str) -> Result<()> {
             let changed = told()?["lastTransitionTime"] != before["lastTransitionTime"];
             Ok(changed.then_some(()))
         })?;
+        for alert in alerts.filter(|alert| !alert.is_empty()) {
+            let prometheus = prometheus.context("a Prometheus that tells alerts")?;
+            wait(&format!("{alert}, as {file} says"), || {
+                let told = prometheus.firing(&["page", "ticket"])?;
+                ensure!(told.iter().any(|told| told == alert), "{told:?}");
+                Ok(Some(()))
+            })?;
+        }
         // Chaos Mesh ends what it does before the object goes.
         demo.cluster.kubectl(&["delete", "podchaos", name])?;
         demo.wait_ready()

@@ -1,18 +1,20 @@
 //! The rules that the operator applies, in a real Prometheus: somebody is told of a real fault, and that it is over.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Load, Prometheus, signal};
+use quorate_world::{Load, Prometheus, asked, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, module, wait};
 use crate::demo::Demo;
-use crate::install::PROMETHEUS;
-use crate::pods::process;
+use crate::install::{PROMETHEUS, path};
+use crate::pods::{pods, process};
 use crate::together::meanwhile;
 
 /// Members' health listener, which tells their metrics too.
 const HEALTH: u16 = 7073;
+
+const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
 
 /// Where the Prometheus operator's definitions come from.
 const MODULE: &str = "github.com/prometheus-operator/prometheus-operator@v0.85.0";
@@ -88,14 +90,15 @@ pub fn prometheus_operator_has_the_rules(demo: &Demo) -> Result<()> {
     })
 }
 
-/// An objective that nobody can keep: an upgrade waits, and says why, until somebody overrides that.
+/// An objective that nobody can keep. The way back to the revision before is open; an upgrade and scheduled experiments wait, and
+/// say why, until somebody overrides that.
 pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Result<()> {
+    let logs = |filter: &str| demo.patch(&json!({ "logging": { "filter": filter } }));
+    let earlier = demo.resource()?["spec"]["logging"].take();
     demo.patch(&json!({ "slo": { "withinMs": 1, "latency": "99.9%" } }))?;
+    logs("error")?;
     demo.wait_ready()?;
-    let rules = demo
-        .cluster
-        .get(&["prometheusrule", &format!("{}-rules", demo.set())])?;
-    under_prometheus(demo, rules["spec"].clone(), |prometheus| {
+    under_its_rules(demo, |prometheus| {
         wait("somebody is told that requests are slow", || {
             let is_told = prometheus.pages()?.contains(&"QuorateRequestsSlow".into());
             Ok(is_told.then_some(()))
@@ -106,8 +109,16 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
             Ok((left()? != before).then_some(()))
         })?;
         println!("{}", demo.cluster.kubectl(&["get", demo.kind])?);
+        wait("the schedule is refused", || {
+            let said = schedule_asks(demo).err().map(|error| error.to_string());
+            Ok(said.filter(|said| said.contains("BudgetBurns")))
+        })?;
+        demo.window(load, "back to the revision before", || {
+            demo.patch(&json!({ "logging": earlier }))?;
+            demo.wait_ready()
+        })?;
         let members = demo.members()?;
-        demo.patch(&json!({ "logging": { "filter": "warn" } }))?;
+        logs("warn")?;
         wait("the upgrade is refused", || {
             let told = demo.resource()?["status"]["conditions"].to_string();
             ensure!(told.contains("somebody is paged"), "{told}");
@@ -120,9 +131,32 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
             demo.cluster
                 .kubectl(&["annotate", demo.kind, demo.name, heedless])?;
             demo.wait_ready()
-        })
-    })?;
-    Ok(())
+        })?;
+        wait("the schedule may go on", || schedule_asks(demo).map(Some))
+    })
+}
+
+/// What the Schedule asks before it kills. Its own pod cannot: there is no image of curl here.
+fn schedule_asks(demo: &Demo) -> Result<()> {
+    let file = std::fs::read_to_string(path("chaos-mesh/raft-cluster/killed-every-hour.yaml"))?;
+    let schedule: Value = serde_saphyr::from_str(&file)?;
+    let arguments = &schedule["spec"]["workflow"]["templates"][0]["task"]["container"]["args"];
+    let mut arguments = arguments.as_array().into_iter().flatten();
+    let query = arguments.find_map(|argument| argument.as_str()?.strip_prefix("query="));
+    let here = format!("{}/", demo.cluster.namespace);
+    let query = query.context("its query")?.replace("default/", &here);
+    asked(PROMETHEUS, "query", &[("query", &query)]).map(drop)
+}
+
+/// Does something while a Prometheus follows the PrometheusRule that the operator has made.
+pub fn under_its_rules<T>(demo: &Demo, act: impl FnOnce(&Prometheus) -> Result<T>) -> Result<T> {
+    prometheus_operator_has_the_rules(demo)?;
+    let name = format!("{}-rules", demo.set());
+    let rules = demo.cluster.get(&["prometheusrule", &name])?["spec"].take();
+    let operators = pods(&demo.cluster.within("quorate-system"), OPERATORS)?.into_values();
+    let operators = operators.filter(|operator| !operator.address.is_empty());
+    let operators = operators.map(|it| json!({ "targets": [format!("{}:8080", it.address)] }));
+    beside(demo, rules, &operators.collect::<Vec<_>>(), act)
 }
 
 /// Does something while a Prometheus follows these rules, and the members to wherever they are: Debian's cannot ask Kubernetes for
@@ -130,6 +164,16 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
 pub fn under_prometheus<T>(
     demo: &Demo,
     rules: Value,
+    act: impl FnOnce(&Prometheus) -> Result<T>,
+) -> Result<T> {
+    beside(demo, rules, &[], act)
+}
+
+/// The same, with other targets beside the members.
+fn beside<T>(
+    demo: &Demo,
+    rules: Value,
+    others: &[Value],
     act: impl FnOnce(&Prometheus) -> Result<T>,
 ) -> Result<T> {
     let targets = || -> Result<Value> {
@@ -140,7 +184,7 @@ pub fn under_prometheus<T>(
                 "labels": { "namespace": demo.cluster.namespace, "pod": member.pod, "revision": member.revision },
             })
         });
-        Ok(members.collect())
+        Ok(members.chain(others.iter().cloned()).collect())
     };
     let folder = tempfile::tempdir()?;
     let prometheus = Prometheus::start(folder.path(), PROMETHEUS, &targets()?, rules)?;
