@@ -15,8 +15,9 @@ spec:
   workflow:
     entry: budget
     templates:
-      # curl succeeds only while nothing burns, as in game-day.yaml, and only then there is a next step. A StatusCheck would not do:
-      # when it fails, Chaos Mesh begins the next step before it ends the workflow.
+      # curl succeeds only while the operator does not refuse (a series beside the second vector is one too many, and its log names the
+      # refusal), and only then there is a next step. A StatusCheck would not do: when it fails, Chaos Mesh begins the next step before
+      # it ends the workflow.
       - name: budget
         templateType: Task
         deadline: 5m
@@ -26,7 +27,7 @@ spec:
             image: curlimages/curl
             command: [curl]
             args:
-              - --fail
+              - --fail-with-body
               - --silent
               - --show-error
               - --max-time
@@ -34,7 +35,7 @@ spec:
               - --data-urlencode
               - >-
                 query=vector(1) * on() (vector(1) or
-                quorate:failures:ratio5m{kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144)
+                quorate_operator_chaos_refused{resource="RaftCluster default/demo"})
               - http://prometheus.monitoring:9090/api/v1/query
         conditionalBranches:
           - target: kill

@@ -742,6 +742,10 @@ spec:
                   Absent where the operator knows no Prometheus that follows its rules.
                 nullable: true
                 type: string
+              chaosRefusedBy:
+                description: "The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns`."
+                nullable: true
+                type: string
               conditions:
                 default: []
                 description: "`Ready`, `Progressing` and `Degraded`."
@@ -798,6 +802,11 @@ spec:
                 description: The lowest version that a member reports.
                 nullable: true
                 type: string
+              earlierTemplates:
+                description: "The same of what ran before that: no budget that burns keeps anybody from going back to it."
+                items:
+                  type: string
+                type: array
               endpoints:
                 default:
                   client: []
@@ -1034,6 +1043,11 @@ spec:
                 description: "The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it."
                 nullable: true
                 type: string
+              stableTemplates:
+                description: "What tells the pods of that time from others: a digest of each pool's template."
+                items:
+                  type: string
+                type: array
               term:
                 description: The leader's term.
                 format: int64

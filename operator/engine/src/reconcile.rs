@@ -31,6 +31,8 @@ pub enum Round {
         actions: Vec<&'static str>,
         /// Whether an upgrade goes no further before a person says something.
         asks: bool,
+        /// The name of the refusal that keeps scheduled experiments from beginning.
+        chaos_refused_by: Option<String>,
     },
 }
 
@@ -98,6 +100,7 @@ pub async fn reconcile<H: Host>(
             .collect(),
         refusals: decision.refusals,
         asks,
+        chaos_refused_by: status.common().chaos_refused_by.take(),
     })
 }
 

@@ -7,6 +7,7 @@ use prometheus::{
     TextEncoder,
 };
 use quorate_engine::Key;
+use quorate_plan::Refusal;
 
 /// Every metric of the operator.
 #[derive(Clone, Debug)]
@@ -21,6 +22,8 @@ pub(crate) struct Metrics {
     pub leads: IntGauge,
     /// A series for each resource whose upgrade waits for a person, as long as it does.
     pub rollouts: IntGaugeVec,
+    /// A series for each resource on which no scheduled experiment may begin, as long as that is so.
+    pub chaos: IntGaugeVec,
 }
 
 impl Metrics {
@@ -73,6 +76,14 @@ impl Metrics {
             &["resource"],
         )?;
         registry.register(Box::new(rollouts.clone()))?;
+        let chaos = IntGaugeVec::new(
+            Opts::new(
+                "quorate_operator_chaos_refused",
+                "1 for a resource on which no scheduled experiment may begin, by the refusal.",
+            ),
+            &["resource", "refusal"],
+        )?;
+        registry.register(Box::new(chaos.clone()))?;
         let build = Gauge::with_opts(
             Opts::new("quorate_operator_build_info", "Always 1.")
                 .const_label("version", env!("CARGO_PKG_VERSION")),
@@ -88,6 +99,7 @@ impl Metrics {
             requests,
             leads,
             rollouts,
+            chaos,
         })
     }
 
@@ -117,7 +129,7 @@ impl Metrics {
 
     /// Whether the upgrade of a resource waits for a person.
     pub fn asks(&self, kind: &str, key: &Key, asks: bool) {
-        let resource = format!("{kind} {}/{}", key.namespace, key.name);
+        let resource = resource(kind, key);
         if asks {
             self.rollouts.with_label_values(&[&resource]).set(1);
         } else {
@@ -126,8 +138,31 @@ impl Metrics {
         }
     }
 
+    /// What keeps scheduled experiments from a resource, if anything does.
+    pub fn refuses_chaos(&self, kind: &str, key: &Key, by: Option<&str>) {
+        let resource = resource(kind, key);
+        if let Some(refusal) = by {
+            self.chaos.with_label_values(&[&*resource, refusal]).set(1);
+        } else {
+            // There is no other that refuses them.
+            let refusal = Refusal::BudgetBurns.name();
+            let _ = self.chaos.remove_label_values(&[&*resource, refusal]);
+        }
+    }
+
+    /// Nothing is said of a resource any more.
+    pub fn forget(&self, kind: &str, key: &Key) {
+        self.asks(kind, key, false);
+        self.refuses_chaos(kind, key, None);
+    }
+
     /// In Prometheus' text format.
     pub fn text(&self) -> Result<String, prometheus::Error> {
         TextEncoder::new().encode_to_string(&self.registry.gather())
     }
+}
+
+/// One label, since Prometheus gives the operator's series its own `namespace`.
+fn resource(kind: &str, key: &Key) -> String {
+    format!("{kind} {}/{}", key.namespace, key.name)
 }

@@ -318,7 +318,7 @@ impl Work {
         metrics.round(kind, result(&round), begun.elapsed());
         match round {
             Ok(Round::Gone) => {
-                metrics.asks(kind, &key, false);
+                metrics.forget(kind, &key);
                 Ok(Action::await_change())
             }
             Ok(Round::Rejected(_)) => {
@@ -330,9 +330,11 @@ impl Work {
                 refusals,
                 actions,
                 asks,
+                chaos_refused_by,
             }) => {
                 *failures = 0;
                 metrics.asks(kind, &key, asks);
+                metrics.refuses_chaos(kind, &key, chaos_refused_by.as_deref());
                 for refused in refusals {
                     metrics.refused(kind, refused.refusal.name());
                 }
@@ -380,7 +382,7 @@ impl Work {
             name: name.to_owned(),
         };
         let metrics = &self.around.metrics;
-        metrics.asks(&self.resource.kind, &key, false);
+        metrics.forget(&self.resource.kind, &key);
         resources.remove(&key);
     }
 }

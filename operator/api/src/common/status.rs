@@ -63,7 +63,7 @@ pub fn set_condition(
 }
 
 /// What the status of every kind says, beside what is the kind's own. It is made anew from what is observed, but for
-/// `stable`, `stable_spec` and `rollout`, which outlive the operator.
+/// what is `stable`, what ran before that, and `rollout`, which outlive the operator.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
@@ -92,6 +92,12 @@ pub struct Status {
     /// The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_spec: Option<String>,
+    /// What tells the pods of that time from others: a digest of each pool's template.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stable_templates: Vec<String>,
+    /// The same of what ran before that: no budget that burns keeps anybody from going back to it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_templates: Vec<String>,
     /// The upgrade that is under way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
@@ -102,6 +108,9 @@ pub struct Status {
     /// Absent where the operator knows no Prometheus that follows its rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<String>,
+    /// The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub chaos_refused_by: Option<String>,
     /// Whether any member has a listener without the certificates that should protect it.
     #[serde(default)]
     pub insecure: bool,

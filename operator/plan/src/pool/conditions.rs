@@ -10,6 +10,7 @@ use quorate_wire::{
 use super::census::Member;
 use super::crew::Crew;
 use super::pace;
+use super::predicates::spares_clients;
 use super::rollout;
 use super::step::{Reason, Step, Told};
 use super::stuck;
@@ -30,14 +31,32 @@ pub fn tell(
     let budget = crews.first().and_then(|crew| crew.view().budget);
     // Whole percents: a status that changes all the time is written all the time.
     status.budget_left = budget.map(|budget| format!("{:.0}%", (budget.left * 100.0).floor()));
+    let refused = crews
+        .first()
+        .and_then(|crew| spares_clients(crew.view()).err());
+    status.chaos_refused_by = refused.map(|(refusal, _)| refusal.name().to_owned());
     conditions(crews, step, trouble.as_ref(), generation, status);
     let ready = condition(&status.conditions, ConditionType::Ready);
     if let Some(first) = crews.first()
         && ready.is_some_and(|ready| ready.status == "True")
     {
         status.stable = Some(first.view().pool.release.clone());
+        keep_templates(crews, status);
     }
     news(crews, trouble?)
+}
+
+/// A revision can be `Ready` on every member and still fail its clients, so the one before it is remembered too.
+fn keep_templates(crews: &[&dyn Crew<'_>], status: &mut Status) {
+    let running = crews.iter().filter_map(|crew| crew.view().template());
+    let running: Vec<_> = running.map(str::to_owned).collect();
+    if running == status.stable_templates {
+        return;
+    }
+    let left = std::mem::replace(&mut status.stable_templates, running);
+    // What somebody went back from is nothing to go back to.
+    let went_back = status.earlier_templates == status.stable_templates;
+    status.earlier_templates = if went_back { Vec::new() } else { left };
 }
 
 /// Adds what only applied objects can tell; `Ready` cannot be true of an object that its controller has not seen. The

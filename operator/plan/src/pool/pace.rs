@@ -118,6 +118,8 @@ impl<'p, 'a> Pace<'p, 'a> {
         };
         let step = self.course.step(&seen);
         self.note(old, &seen).and(match (seen.phase, step) {
+            // An analysis would blame the cure for what the others still answer, and take it back.
+            (_, Some(_)) if self.is_cure() => self.next(&seen),
             (RolloutPhase::Updating, Some(step)) => self.update(&seen, step),
             (RolloutPhase::Analysing, Some(step)) => self.analyse(&seen, step),
             (RolloutPhase::Paused, step) => self.pause(&seen, step),
@@ -174,6 +176,12 @@ impl<'p, 'a> Pace<'p, 'a> {
     fn has_begun(&self) -> bool {
         let mut crews = self.crews.iter();
         self.is_between_revisions() && crews.any(|crew| rollout::has_reached(*crew, 1))
+    }
+
+    /// Clients suffer, and what ran before the stable revision is asked for again.
+    fn is_cure(&self) -> bool {
+        let burns = self.view.budget.is_some_and(|budget| budget.burns);
+        burns && self.crews.iter().all(|crew| crew.view().returns())
     }
 
     fn is_anywhere(&self) -> bool {

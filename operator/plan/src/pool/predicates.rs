@@ -77,7 +77,8 @@ pub fn may_restart<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), R
     } else {
         is_idle(crew, member)?;
         // What burns the budget may be what this one runs, which would else keep it.
-        if !view.is_overtaken(member) || planted!(BudgetBlocksTheWayBack) {
+        let may_cure = view.is_overtaken(member) || view.returns();
+        if !may_cure || planted!(BudgetBlocksTheWayBack) {
             spares_clients(view)?;
         }
     }
@@ -162,8 +163,8 @@ fn is_unblocked<'a>(
     }
 }
 
-/// Clients suffer enough: what was asked for by hand waits. A repair does not, nor the way back to what ran before: else the
-/// refusal would keep the cure away.
+/// Clients suffer enough: what was asked for by hand waits, and so do scheduled experiments. A repair does not, nor the way back to
+/// what ran before: else the refusal would keep the cure away.
 pub fn spares_clients(view: &View<'_>) -> Result<(), Refusing> {
     if view.pool.heedless || view.budget.is_none_or(|budget| !budget.burns) {
         return Ok(());

@@ -118,6 +118,17 @@ impl<'a> View<'a> {
         Duration::try_from(self.now.duration_since(since.0)).ok()
     }
 
+    /// The digest of the living StatefulSet's template.
+    pub(super) fn template(&self) -> Option<&'a str> {
+        digest(self.set?)
+    }
+
+    /// Whether the members are to run again what they ran before the stable revision.
+    pub(super) fn returns(&self) -> bool {
+        let mut earlier = self.old.into_iter().flat_map(|old| &old.earlier_templates);
+        earlier.any(|earlier| Some(earlier.as_str()) == self.template())
+    }
+
     fn spec(&self) -> Option<&'a StatefulSetSpec> {
         self.set.and_then(|set| set.spec.as_ref())
     }
@@ -259,8 +270,11 @@ impl<'a> View<'a> {
 
 /// Whether the living StatefulSet was applied with the template that is wanted.
 fn carries(set: &StatefulSet, pool: &Pool, env: &Env) -> bool {
-    let annotations = set.metadata.annotations.as_ref();
-    let digest = annotations.and_then(|annotations| annotations.get(TEMPLATE_DIGEST));
     let wanted = build::stateful_set(pool, &pool.specified(), env);
-    digest.is_some_and(|digest| *digest == template_digest(&wanted))
+    digest(set).is_some_and(|digest| digest == template_digest(&wanted))
+}
+
+fn digest(set: &StatefulSet) -> Option<&str> {
+    let annotations = set.metadata.annotations.as_ref()?;
+    annotations.get(TEMPLATE_DIGEST).map(String::as_str)
 }

@@ -1,6 +1,7 @@
 //! Situations, each with the one step that follows.
 #![allow(clippy::unwrap_used)]
 
+mod budgets;
 mod founding;
 mod runs;
 mod situation;
@@ -11,7 +12,7 @@ mod volumes;
 use serde_json::json;
 
 use self::situation::Situation;
-use crate::{AnyStatus, Budget, IGNORE_BLOCKERS, REMOVED, Refusal, SET_ASIDE};
+use crate::{AnyStatus, IGNORE_BLOCKERS, REMOVED, Refusal, SET_ASIDE};
 
 #[test]
 fn a_claim_of_an_earlier_resource_comes_into_no_pods_hands() {
@@ -527,38 +528,4 @@ fn what_was_published_while_the_group_formed_is_fenced_off_when_it_is_there() {
     edited.outdate([0, 1, 2, 3]);
     assert_eq!(edited.step(), "replicas 5 partition 4");
     assert_eq!(edited.write_status()["group"]["formed"], true);
-}
-
-#[test]
-fn while_clients_suffer_nobody_is_taken_away_but_by_a_repair_or_the_way_back() {
-    let budget = |burns| Some(Budget { left: -0.5, burns });
-    let mut upgrade = Situation::formed(3);
-    upgrade.outdate([0, 1, 2]);
-    upgrade.set_partition(3);
-    let mut leaving = Situation::formed(5);
-    leaving.resource["spec"]["members"] = json!(3);
-    for mut asked_for in [upgrade, leaving] {
-        asked_for.observed.budget = budget(false);
-        let goes = asked_for.step();
-        asked_for.observed.budget = budget(true);
-        assert_ne!(asked_for.step(), goes);
-        assert_eq!(asked_for.refusals(), [Refusal::BudgetBurns]);
-        assert_eq!(asked_for.decided_status()["budgetLeft"], "-50%");
-        asked_for.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
-        assert_eq!(asked_for.step(), goes);
-    }
-
-    let mut way_back = Situation::formed(3);
-    way_back.leave_behind(2);
-    way_back.take_back();
-    let mut overtaken = Situation::formed(3);
-    overtaken.leave_behind(2);
-    let mut repair = Situation::formed(3);
-    repair.damage(2);
-    for mut cure in [way_back, overtaken, repair] {
-        let goes = cure.step();
-        assert_ne!(goes, "replicas 3 partition 3");
-        cure.observed.budget = budget(true);
-        assert_eq!(cure.step(), goes);
-    }
 }
