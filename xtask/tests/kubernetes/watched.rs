@@ -96,8 +96,10 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
     let logs = |filter: &str| demo.patch(&json!({ "logging": { "filter": filter } }));
     let earlier = demo.resource()?["spec"]["logging"].take();
     demo.patch(&json!({ "slo": { "withinMs": 1, "latency": "99.9%" } }))?;
-    logs("error")?;
-    demo.wait_ready()?;
+    demo.window(load, "a revision that reaches all members", || {
+        logs("error")?;
+        demo.wait_ready()
+    })?;
     under_its_rules(demo, |prometheus| {
         wait("somebody is told that requests are slow", || {
             let is_told = prometheus.pages()?.contains(&"QuorateRequestsSlow".into());
