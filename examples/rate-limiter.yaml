@@ -15,6 +15,7 @@ spec:
     - name: per-address
       # Each value of these keys is counted by itself; Envoy's action `remote_address` sends this one.
       by: [remote_address]
+      # With `byNetwork: {key: remote_address, ipv4: 24, ipv6: 64}` the addresses of one network are counted together.
       limit: 100
       # Or Minute, Hour, Day, Week, Month, Year; `every: 10` is every ten of them.
       unit: Second
@@ -28,7 +29,7 @@ spec:
       # In mode Cluster, while the member that keeps the limit is away; or Deny, Allow.
       onPartition: Local
 
-  # One member keeps the limits. In mode Cluster 3, 5 or 7 keep them together; with PerMember each of several lets as much
+  # One member keeps the limits. In mode Cluster 3 or more keep them together; with PerMember each of several lets as much
   # through as the rules say.
   #mode: Standalone
   #replicas: 1
@@ -57,7 +58,7 @@ spec:
   #  maxPendingRequests: 10000
   #  maxPendingBytes: 67108864
 
-  # With `tls: {secretName: NAME}` clients speak TLS.
+  # With `tls: {secretName: NAME}` clients speak TLS, and with `auth: {secretName: NAME}` they must give its `password`.
 
   #service:
   #  type: ClusterIP

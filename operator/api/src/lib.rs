@@ -16,7 +16,7 @@ pub mod rate_limiter;
 pub mod rules;
 
 pub use cache::{
-    Acknowledge, Auth, Cache, CacheLimits, CacheMember, CacheMode, CacheSpec, CacheStatus,
+    Acknowledge, Cache, CacheLimits, CacheMember, CacheMode, CacheSpec, CacheStatus,
     Eviction, Replication,
 };
 pub use commit_log::{
@@ -25,7 +25,7 @@ pub use commit_log::{
 pub use common::*;
 pub use raft_cluster::*;
 pub use rate_limiter::{
-    RateLimitAlgorithm, RateLimitCondition, RateLimitMode, RateLimitOnPartition, RateLimitRule,
+    RateLimitAlgorithm, RateLimitCondition, RateLimitMode, RateLimitNetwork, RateLimitOnPartition, RateLimitRule,
     RateLimitSharing, RateLimitUnit, RateLimiter, RateLimiterLimits, RateLimiterMember,
     RateLimiterMode, RateLimiterSpec, RateLimiterStatus,
 };

@@ -30,6 +30,13 @@
 - case: more of them
   old: { mode: Cluster, replicas: 3 }
   spec: { mode: Cluster, replicas: 5 }
+- case: more of them than vote
+  old: { mode: Cluster, replicas: 3 }
+  spec: { mode: Cluster, replicas: 12 }
+- case: a password, and networks that are counted as one
+  spec:
+    auth: { secretName: password }
+    rules: [{ name: a, limit: 1, by: [remote_address], byNetwork: { key: remote_address, ipv4: 32 } }]
 - case: another mode
   old: { mode: PerMember, replicas: 2 }
   spec: { mode: Standalone, replicas: 1 }
@@ -64,7 +71,7 @@
   error: replicas must be 1 in mode Standalone
 - case: a cluster in which two would have to agree
   spec: { mode: Cluster, replicas: 2 }
-  error: replicas must be 1, 3, 5 or 7 in mode Cluster
+  error: replicas must be 1, or 3 and more in mode Cluster
 - case: a cluster out of one that is none
   old: {}
   spec: { mode: Cluster }
@@ -73,6 +80,9 @@
   old: { mode: Cluster, replicas: 3 }
   spec: { mode: Cluster, replicas: 3, tls: { secretName: certificates } }
   error: tls cannot be switched on or off
+- case: a password that is in no Secret
+  spec: { auth: { secretName: Open Sesame } }
+  error: auth.secretName must be the name of a Secret
 - case: objectives of a class that is not counted
   spec: { slo: { classes: { read: { withinMs: 5 } } } }
   error: slo.classes must be check
@@ -93,6 +103,10 @@
 - case: a network that is none
   spec: { rules: [{ name: a, limit: 1, when: [{ key: remote_address, network: home }] }] }
   error: "spec.rules[0].when[0]: network must be an address and a length"
+  by: Guard
+- case: networks of a key that is not counted by
+  spec: { rules: [{ name: a, limit: 1, by: [user], byNetwork: { key: remote_address } }] }
+  error: "spec.rules[0].byNetwork.key: must be one of by"
   by: Guard
 - case: a memory limit at which a member with all its counters would be ended
   spec: { limits: { maxCounters: 10000000 }, resources: { limits: { memory: 512Mi } } }

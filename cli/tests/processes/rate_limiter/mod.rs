@@ -74,3 +74,45 @@ fn the_example_limits_who_asks_by_http_and_as_a_redis() -> Result<()> {
     ensure!(ended.success(), "{ended}");
     Ok(())
 }
+
+#[test]
+fn with_a_password_nobody_else_is_answered_and_a_network_is_one_client() -> Result<()> {
+    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let rule = json!({
+        "name": "network", "by": ["remote_address"], "byNetwork": { "key": "remote_address" }, "limit": 1, "unit": "Hour",
+    });
+    let spec = json!({ "auth": { "secretName": "password" }, "rules": [rule] });
+    let file = written(folder.path(), &spec)?;
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "password", "namespace": "default" },
+        "stringData": { "password": "open sesame" },
+    });
+    let resource = std::fs::read_to_string(&file)?;
+    std::fs::write(&file, format!("{secret}\n---\n{resource}"))?;
+    let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", &file])?;
+    up.wait_ready(KIND, "demo", DEADLINE)?;
+    let host = up.members()?.remove(0).address;
+    for (password, address, status) in [
+        ("sesame", "192.0.2.1", "401"),
+        ("open sesame", "192.0.2.1", "200"),
+        ("open sesame", "192.0.2.2", "429"),
+        ("open sesame", "192.0.3.1", "200"),
+    ] {
+        let check = json!({ "descriptor": { "remote_address": address } });
+        let said = sh(&format!(
+            "curl -sS -w '%{{http_code}}' --oauth2-bearer '{password}' --data '{check}' http://{host}:8081/api/v1/check"
+        ))?;
+        ensure!(said.ends_with(status), "{address}: {said}");
+    }
+    let said = sh(&format!(
+        "curl -sSi --http2-prior-knowledge -H 'content-type: application/grpc' -X POST \
+         http://{host}:8081/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit"
+    ))?;
+    ensure!(said.contains("grpc-status: 16"), "{said}");
+    let throttle = format!("redis-cli -h {host} cl.throttle somebody 0 1 3600");
+    let said = sh(&throttle)?;
+    ensure!(said.contains("NOAUTH"), "{said}");
+    let said = sh(&format!("REDISCLI_AUTH='open sesame' {throttle}"))?;
+    ensure!(said.starts_with('0'), "{said}");
+    Ok(())
+}

@@ -119,6 +119,7 @@ impl Swarm {
             domain: Some(domain.to_owned()),
             when: Vec::new(),
             by: by.iter().map(|key| (*key).to_owned()).collect(),
+            by_network: None,
             effect,
             replaces: Vec::new(),
             sharing: self.sharing,

@@ -6,9 +6,9 @@ use quorate_wire::cache as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::rules::{IMAGE, NAME, Rule, VERSION, attach, bound};
+use crate::rules::{IMAGE, NAME, Rule, VERSION, bound};
 use crate::{
-    Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy, RolloutSpec,
+    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy, RolloutSpec,
     Service, Slo, Storage, Tls,
 };
 
@@ -77,12 +77,6 @@ pub const VALUES_FIT: Rule = (
     "!isQuantity(self.memory) || quantity(self.memory).compareTo(quantity('32Mi')) < 0 \
      || quantity(self.memory).asApproximateFloat() >= 4.0 * double(self.limits.maxValueBytes)",
     "memory must hold 4 values of limits.maxValueBytes, or one would push out all others: raise the one or lower the other",
-);
-
-/// The name of a Secret is a DNS subdomain.
-pub const PASSWORD_IS_A_NAME: Rule = (
-    "self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')",
-    "auth.secretName must be the name of a Secret in the same namespace, with the key password",
 );
 
 /// As members count them.
@@ -264,16 +258,6 @@ pub enum Eviction {
     Sieve,
 }
 
-/// Where the clients' password is.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[schemars(transform = auth_rules)]
-pub struct Auth {
-    /// A Secret with the key `password`.
-    #[schemars(length(min = 1, max = 253))]
-    pub secret_name: String,
-}
-
 /// What a member takes on at most.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
@@ -360,10 +344,6 @@ impl Default for CacheLimits {
             max_output_bytes: limits::MAX_OUTPUT_BYTES.default,
         }
     }
-}
-
-fn auth_rules(schema: &mut schemars::Schema) {
-    attach(schema, &[PASSWORD_IS_A_NAME]);
 }
 
 fn limit_rules(schema: &mut schemars::Schema) {

@@ -1,5 +1,6 @@
 //! What kinds share: fragments of a spec, and of a status.
 
+mod auth;
 mod logging;
 mod monitoring;
 mod pods;
@@ -10,6 +11,7 @@ mod status;
 mod storage;
 mod tls;
 
+pub use auth::Auth;
 pub use logging::{LogFormat, Logging};
 pub use monitoring::Monitoring;
 pub use pods::{PodOverrides, Pods, Resources, Spread, Toleration};

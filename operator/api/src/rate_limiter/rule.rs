@@ -23,6 +23,9 @@ pub struct RateLimitRule {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     pub by: Vec<String>,
+    /// One of these keys has addresses, and those of one network are counted together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by_network: Option<RateLimitNetwork>,
     /// So many requests may go on in a `unit`; 0 refuses all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 4_294_967_295_i64))]
@@ -51,9 +54,27 @@ pub struct RateLimitRule {
     /// How the members keep the limit together, in mode `Cluster`.
     #[serde(default)]
     pub sharing: RateLimitSharing,
-    /// What is said, in mode `Cluster`, while the member that keeps the limit cannot be asked.
+    /// What is said, in mode `Cluster`, while the member that keeps the limit cannot be asked; and for one window after what
+    /// it had counted was lost.
     #[serde(default)]
     pub on_partition: RateLimitOnPartition,
+}
+
+/// Which addresses are counted together. A value that is no address is counted as it is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RateLimitNetwork {
+    /// Which key of `by`, as `remote_address`.
+    #[schemars(length(min = 1, max = 253))]
+    pub key: String,
+    /// The length of the prefix, of an address of IPv4; with 32 each is counted by itself.
+    #[serde(default = "default_ipv4")]
+    #[schemars(range(min = 0, max = 32))]
+    pub ipv4: i32,
+    /// The same, of IPv6.
+    #[serde(default = "default_ipv6")]
+    #[schemars(range(min = 0, max = 128))]
+    pub ipv6: i32,
 }
 
 /// Something about the value of a key: either `value`, `prefix` or `network`.
@@ -154,4 +175,12 @@ pub enum RateLimitMode {
 
 fn one() -> i32 {
     1
+}
+
+fn default_ipv4() -> i32 {
+    24
+}
+
+fn default_ipv6() -> i32 {
+    64
 }

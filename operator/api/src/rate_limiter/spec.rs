@@ -12,7 +12,7 @@ use super::{
 };
 use crate::rules::{IMAGE, NAME, Rule, VERSION, bound};
 use crate::{
-    Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy, RolloutSpec,
+    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy, RolloutSpec,
     Service, Slo, Storage, Tls,
 };
 
@@ -26,10 +26,10 @@ pub const ONE_KEEPS_THE_LIMITS: Rule = (
      With mode Cluster they do; with PerMember that is what you ask for",
 );
 
-/// Each votes on whose a counter is.
+/// The first five vote on whose a counter is.
 pub const A_MAJORITY_DECIDES: Rule = (
-    "self.mode != 'Cluster' || self.replicas in [1, 3, 5, 7]",
-    "replicas must be 1, 3, 5 or 7 in mode Cluster: a majority decides whose a counter is",
+    "self.mode != 'Cluster' || self.replicas != 2",
+    "replicas must be 1, or 3 and more in mode Cluster: a majority decides whose a counter is, and of two none could be away",
 );
 
 /// Those of a cluster have volumes.
@@ -90,7 +90,8 @@ pub struct RateLimiterSpec {
     /// (`Cluster`), or those that one of several members is asked about (`PerMember`).
     #[serde(default)]
     pub mode: RateLimiterMode,
-    /// How many members there are. Only in mode `Cluster` restarts forget nothing.
+    /// How many members there are. Only in mode `Cluster` restarts forget nothing; there the first five vote on whose a counter
+    /// is.
     #[serde(default = "default_replicas")]
     #[x_kube(validation = REPLICAS)]
     pub replicas: i32,
@@ -124,6 +125,10 @@ pub struct RateLimiterSpec {
     /// What a member takes on at most.
     #[serde(default)]
     pub limits: RateLimiterLimits,
+    /// A password that clients must give: by `AUTH` as a Redis, and as `Authorization: Bearer` by HTTP and gRPC. Without one
+    /// anybody who reaches a member may use limits up, and give them back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auth: Option<Auth>,
     /// Certificates: with them clients speak TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
@@ -165,7 +170,7 @@ pub enum RateLimiterMode {
     /// limits on what a node or a client with a member of its own may do.
     PerMember,
     /// Those of all clients: each counter has an owner, whom the others ask. When a member is gone others take its counters over,
-    /// and begin them anew.
+    /// and go by `onPartition` for one window.
     Cluster,
 }
 
@@ -211,6 +216,7 @@ fn default_rules() -> Vec<RateLimitRule> {
         domain: None,
         when: vec![],
         by: vec!["remote_address".into()],
+        by_network: None,
         limit: Some(100),
         unit: RateLimitUnit::Second,
         every: 1,
@@ -235,6 +241,7 @@ impl Default for RateLimiterSpec {
             version: None,
             resources: Resources::default(),
             limits: RateLimiterLimits::default(),
+            auth: None,
             tls: None,
             service: Service::default(),
             monitoring: Monitoring::default(),

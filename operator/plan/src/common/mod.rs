@@ -1,5 +1,6 @@
 //! What the builders of several kinds share: how a fragment of a spec is checked, and what it becomes.
 
+pub(crate) mod auth;
 mod bounds;
 pub(crate) mod canonical;
 pub(crate) mod check;

@@ -9,3 +9,6 @@ pub use limits::*;
 pub use rule::*;
 pub use rule_set::*;
 pub use status::*;
+
+/// Of the members of a cluster so many vote, the first ones.
+pub const VOTERS: u8 = 5;

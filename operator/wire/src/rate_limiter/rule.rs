@@ -23,6 +23,9 @@ pub struct Rule {
     /// The keys whose values are counted apart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub by: Vec<String>,
+    /// Of one of them, which addresses are counted together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by_network: Option<Network>,
     /// So many requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
@@ -50,6 +53,18 @@ pub struct Rule {
     /// What is said while the member that keeps the limit cannot be asked.
     #[serde(default, skip_serializing_if = "OnPartition::is_local")]
     pub on_partition: OnPartition,
+}
+
+/// Which addresses are counted together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Network {
+    /// The key whose values they are.
+    pub key: String,
+    /// Those of IPv4 that begin with so many equal bits.
+    pub ipv4: u8,
+    /// The same, of IPv6.
+    pub ipv6: u8,
 }
 
 /// Something about the value of a key: one of the three.
@@ -191,6 +206,7 @@ pub fn faults(rules: &[Rule]) -> Vec<RuleFault> {
             );
         }
         rule.judge_limit(&mut add);
+        rule.judge_network(&mut add);
         for (number, condition) in rule.when.iter().enumerate() {
             if let Some(message) = condition.fault() {
                 add(&format!("when[{number}]"), message);
@@ -210,6 +226,21 @@ fn is_name(text: &str) -> bool {
 }
 
 impl Rule {
+    fn judge_network(&self, add: &mut impl FnMut(&str, &str)) {
+        let Some(network) = &self.by_network else {
+            return;
+        };
+        if !self.by.contains(&network.key) {
+            add("byNetwork.key", "must be one of by: add it there");
+        }
+        if network.ipv4 > 32 {
+            add("byNetwork.ipv4", "must be 0 to 32");
+        }
+        if network.ipv6 > 128 {
+            add("byNetwork.ipv6", "must be 0 to 128");
+        }
+    }
+
     fn judge_limit(&self, add: &mut impl FnMut(&str, &str)) {
         match (self.mode, self.limit) {
             (Mode::Unlimited, Some(_)) => {
@@ -293,7 +324,15 @@ mod tests {
     #[test]
     fn what_is_wrong_with_rules_is_told_by_its_place() {
         let network = |network: &str| json!({ "key": "a", "network": network });
-        let table: [(Value, &[&str]); 17] = [
+        let table: [(Value, &[&str]); 19] = [
+            (
+                json!({ "name": "a", "limit": 1, "by": ["a"], "byNetwork": { "key": "a", "ipv4": 32, "ipv6": 128 } }),
+                &[],
+            ),
+            (
+                json!({ "name": "a", "limit": 1, "byNetwork": { "key": "a", "ipv4": 33, "ipv6": 129 } }),
+                &["byNetwork.key", "byNetwork.ipv4", "byNetwork.ipv6"],
+            ),
             (json!({ "name": "a", "limit": 0 }), &[]),
             (json!({ "name": "a", "mode": "Unlimited" }), &[]),
             (

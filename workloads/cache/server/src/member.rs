@@ -18,7 +18,7 @@ use quorate_node::live_file::LiveFile;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::{self, Tls};
-use quorate_node::{listen, metrics, telemetry};
+use quorate_node::{listen, metrics, password, telemetry};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -46,27 +46,6 @@ const PARTS: usize = 8;
 const LAST_WORDS: Duration = Duration::from_secs(1);
 /// How long a change of the group may take.
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
-
-/// What clients must give; a line's end is none of it.
-fn password(settings: &MemberSettings) -> anyhow::Result<Option<Vec<u8>>> {
-    let Some(file) = &settings.password_file else {
-        return Ok(None);
-    };
-    let read = std::fs::read(file);
-    let mut password = read.with_context(|| {
-        let file = file.display();
-        format!("password-file: {file} cannot be read; give a file with the password alone")
-    })?;
-    while password.ends_with(b"\n") || password.ends_with(b"\r") {
-        password.pop();
-    }
-    anyhow::ensure!(
-        !password.is_empty(),
-        "password-file: {} is empty",
-        file.display()
-    );
-    Ok(Some(password))
-}
 
 /// Runs the member until it is told to stop.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
@@ -114,7 +93,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             seed: fastrand::u64(..),
             cluster: in_cluster,
             journal: in_cluster,
-            password: password(&settings)?,
+            password: settings.password_file.as_deref().map(password::read).transpose()?,
         },
         limits,
         tls: tls.clone(),

@@ -15,6 +15,7 @@ pub mod http;
 pub mod listen;
 pub mod live_file;
 pub mod metrics;
+pub mod password;
 pub mod patterns;
 pub mod program;
 pub mod resolve;

@@ -7,9 +7,11 @@ mod args;
 mod inline;
 mod number;
 mod parser;
+mod password;
 mod reply;
 
 pub use args::{Args, Request, Span};
 pub use number::{Decimal, integer};
 pub use parser::{Limits, Malformed, Parser};
+pub use password::is_password;
 pub use reply::{Reply, Version};

@@ -54,6 +54,7 @@ fn rule(at: usize) -> Rule {
             test: Test::Is(format!("/{at}")),
         }],
         by: vec!["remote_address".into()],
+        by_network: None,
         effect: Effect::Limit(Quota::new(Algorithm::TokenBucket, 100, Unit::Second)),
         replaces: vec![],
         sharing: Sharing::Owner,

@@ -32,7 +32,7 @@ pub use ipnet::IpNet;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quota::{Algorithm, Quota};
-pub use rules::{Ask, Condition, Effect, Rule, Rules, Test};
+pub use rules::{Ask, Condition, Effect, Network, Rule, Rules, Test};
 pub use window::{Unit, Window};
 
 /// Microseconds since the epoch, or of a length of time. Whoever hands them in takes the time of day once and counts on by

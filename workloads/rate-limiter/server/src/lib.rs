@@ -17,6 +17,7 @@ mod limiter;
 mod member;
 mod metadata;
 mod metrics;
+mod password;
 mod peers;
 mod proto;
 mod redis;

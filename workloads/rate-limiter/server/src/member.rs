@@ -21,7 +21,7 @@ use quorate_node::live_file::LiveFile;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::Tls;
-use quorate_node::{listen, metrics, telemetry, tls};
+use quorate_node::{listen, metrics, password, telemetry, tls};
 use quorate_rate_limiter_core::ring;
 use tokio::net::TcpListener;
 use tokio::time::interval;
@@ -36,6 +36,7 @@ use crate::http::Api;
 use crate::ledger::Ledger;
 use crate::limiter::Limiter;
 use crate::metrics::Metrics;
+use crate::password::{Password, guarded};
 use crate::peers::{self, GROUP, Government, Peers};
 use crate::redis::Redis;
 use crate::rulebook::{self, Rulebook};
@@ -61,6 +62,8 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("signals cannot be listened to")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
+    let password = settings.password_file.as_deref().map(password::read);
+    let password = password.transpose()?.map(Password::from);
     let rules = rulebook::open(settings.rules_file.as_deref())?;
     let health = open(&settings, "health", settings.health_port).await?;
     let registry = metrics::registry(KIND, VERSION)?;
@@ -131,6 +134,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let of_redis = Redis {
         limiter: Arc::clone(&limiter),
         tls: tls.clone(),
+        password: password.clone(),
         max_connections,
         max_request_bytes: settings.max_request_bytes,
     };
@@ -165,7 +169,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             // Envoy calls a limiter by the name of its cluster, whatever that is.
             callers: Callers::default(),
             max_connections,
-            routes: routes(&settings, &limiter).merge(grpc::routes(&told)?),
+            routes: guarded(routes(&settings, &limiter), password).merge(grpc::routes(&told)?),
         });
         vitals.opened();
         tracing::info!(

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::accept::accept;
 use crate::limiter::Limiter;
+use crate::password::Password;
 
 use commands::Session;
 
@@ -34,6 +35,8 @@ pub struct Redis {
     pub limiter: Arc<Limiter>,
     /// With certificates clients speak TLS.
     pub tls: Option<Arc<Tls>>,
+    /// What they must say first.
+    pub password: Option<Password>,
     /// Connections at a time.
     pub max_connections: usize,
     /// The largest request.
@@ -67,7 +70,7 @@ impl Redis {
             request: self.max_request_bytes,
         });
         let (mut input, mut output) = (Vec::new(), Vec::new());
-        let mut session = Session::new(&self.limiter);
+        let mut session = Session::new(&self.limiter, self.password.as_deref());
         while !session.ends {
             input.reserve(PIECE);
             let read = tokio::select! {

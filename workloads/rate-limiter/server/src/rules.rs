@@ -20,6 +20,11 @@ fn rule(rule: &Rule) -> core::Rule {
         domain: rule.domain.clone(),
         when: rule.when.iter().filter_map(condition).collect(),
         by: rule.by.clone(),
+        by_network: rule.by_network.as_ref().map(|network| core::Network {
+            key: network.key.clone(),
+            ipv4: network.ipv4,
+            ipv6: network.ipv6,
+        }),
         effect: match rule.mode {
             Mode::Enforce => core::Effect::Limit(quota),
             Mode::Shadow => core::Effect::Shadow(quota),

@@ -53,6 +53,9 @@ pub struct MemberSettings {
     /// Folder with tls.crt, tls.key and ca.crt: turns TLS on; read again when they change
     #[arg(long)]
     pub tls_dir: Option<PathBuf>,
+    /// File with the password that clients must give
+    #[arg(long)]
+    pub password_file: Option<PathBuf>,
 
     /// Whether the member keeps limits by itself
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]

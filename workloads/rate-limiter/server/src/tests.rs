@@ -329,7 +329,7 @@ async fn envoy_is_told_what_is_wrong() {
 #[tokio::test]
 async fn redis_clients_bring_their_limits() {
     let limiter = limiter();
-    let mut session = Session::new(&limiter);
+    let mut session = Session::new(&limiter, None);
     let mut parser = Parser::new(Limits::default());
     let mut output = Vec::new();
     let input =
@@ -347,4 +347,36 @@ async fn redis_clients_bring_their_limits() {
         "{output}"
     );
     assert!(output.ends_with("\r\n+PONG\r\n"), "{output}");
+}
+
+#[tokio::test]
+async fn redis_clients_say_the_password_first() {
+    let limiter = limiter();
+    for way in [
+        "auth secret",
+        "AUTH default secret",
+        "HELLO 2 AUTH default secret SETNAME me",
+        "HELLO 3 SETNAME auth AUTH default secret",
+    ] {
+        let mut session = Session::new(&limiter, Some(b"secret"));
+        for (line, begins) in [
+            ("CL.THROTTLE a 9 60 3600", "-NOAUTH"),
+            ("HELLO 3", "-NOAUTH"),
+            ("HELLO 3 AUTH default", "-NOAUTH"),
+            ("HELLO 3 AUTH default secrets", "-WRONGPASS"),
+            ("AUTH secre", "-WRONGPASS"),
+            ("AUTH other secret", "-WRONGPASS"),
+            ("PING", "-NOAUTH"),
+            (way, ""),
+            ("CL.THROTTLE a 9 60 3600", "*5"),
+        ] {
+            let (mut parser, mut output) = (Parser::new(Limits::default()), Vec::new());
+            let input = format!("{line}\r\n");
+            session
+                .answer(&mut parser, input.as_bytes(), &mut output)
+                .await;
+            let output = String::from_utf8(output).unwrap();
+            assert!(output.starts_with(begins), "{way}, {line}: {output}");
+        }
+    }
 }

@@ -17,8 +17,9 @@ use quorate_wire::cache::ShareOut;
 use quorate_wire::{GiveWay, GroupRequest};
 use serde_json::Value;
 
+use crate::common::auth::with_password;
 use crate::group::{self, Voters};
-use crate::pool::{KindNames, Pool, PoolName, Program, Secret};
+use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{Alarm, Class, Histogram, Series, Severity, When};
 use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
 
@@ -34,10 +35,6 @@ const REQUESTS: [&str; 9] = {
 
 /// There is little to read at a start: keys are on no disk.
 const STARTS_WITHIN: i32 = 60;
-
-/// Where the password's Secret is mounted, and its key.
-const AUTH: &str = "/etc/quorate-auth";
-const PASSWORD: &str = "password";
 
 impl Kind for Caches {
     type Resource = Cache;
@@ -61,18 +58,10 @@ impl Kind for Caches {
     }
 
     fn pools(valid: &ValidCache) -> Vec<Pool> {
-        let mut environment = vec![
+        let environment = vec![
             // The allocator gives what it maps back at once: what large values leave behind would stay otherwise.
             ("MALLOC_MMAP_THRESHOLD_", "65536".to_owned()),
         ];
-        let auth = valid.auth.as_ref().map(|auth| Secret {
-            volume: "quorate-auth",
-            name: auth.secret_name.clone(),
-            path: AUTH,
-        });
-        if auth.is_some() {
-            environment.push(("QUORATE_PASSWORD_FILE", format!("{AUTH}/{PASSWORD}")));
-        }
         let ports = match valid.mode {
             CacheMode::Standalone => &PORTS[..PORTS_ALONE],
             CacheMode::Cluster => &PORTS,
@@ -82,12 +71,13 @@ impl Kind for Caches {
             ports: ports.to_vec(),
             heeds_zones: valid.mode == CacheMode::Cluster,
             environment,
-            secrets: Vec::from_iter(auth),
+            secrets: Vec::new(),
             config: config::lines(valid),
             live: Some(config::hot_keys(valid)),
             starts_within: STARTS_WITHIN,
             problems: &[],
         };
+        let program = with_password(program, valid.auth.as_ref());
         vec![Pool::new(&valid.basics, POOL, valid.members(), program)]
     }
 

@@ -2,19 +2,14 @@
 
 use quorate_api::{Cache, CacheMode};
 
+use crate::common::auth::export;
+
 /// A write and a read, by redis-cli.
 pub(super) fn try_next(resource: &Cache, endpoint: &str) -> Vec<String> {
     let spec = &resource.spec;
     let mut lines = Vec::new();
     if let Some(auth) = &spec.auth {
-        let namespace = match resource.metadata.namespace.as_deref() {
-            None | Some("default") => String::new(),
-            Some(other) => format!(" -n {other}"),
-        };
-        lines.push(format!(
-            r#"export REDISCLI_AUTH="$(quorate get secret {}{namespace} -o json | sed -n 's/.*"password": "\(.*\)".*/\1/p' | base64 -d)""#,
-            auth.secret_name
-        ));
+        lines.push(export("REDISCLI_AUTH", auth, &resource.metadata));
     }
     let trust = match spec.tls {
         Some(_) => " --cacert ca.crt",

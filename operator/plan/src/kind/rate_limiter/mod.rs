@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use quorate_api::{RateLimiter, RateLimiterMode, RateLimiterStatus, Status};
 use quorate_wire::GroupRequest;
 
+use crate::common::auth::with_password;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{Alarm, Class, Series};
@@ -61,6 +62,7 @@ impl Kind for RateLimiters {
             starts_within: STARTS_WITHIN,
             problems: &[],
         };
+        let program = with_password(program, valid.auth.as_ref());
         vec![Pool::new(&valid.basics, POOL, valid.replicas, program)]
     }
 

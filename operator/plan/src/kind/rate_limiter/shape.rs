@@ -1,5 +1,7 @@
 //! What is the same for every RateLimiter: its pool, its ports, its group.
 
+use quorate_wire::rate_limiter::VOTERS;
+
 use crate::group::{GroupSpec, Voters};
 use crate::pool::{Audience, KindNames, PoolName, Port};
 
@@ -23,7 +25,7 @@ pub const POOL: PoolName = PoolName {
 /// Of a cluster: it keeps whose a counter is.
 pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
-    voters: Voters::All,
+    voters: Voters::First(VOTERS as i32),
     salvage: "nothing but counters is there; make a new rate limiter",
     beside: None,
 };

@@ -3,16 +3,21 @@
 use quorate_api::RateLimiter;
 
 use super::shape::{NAMES, POOL};
+use crate::common::auth::export;
 use crate::common::curl::curl;
 
 /// A request that may go on, and what is left after it.
 pub(super) fn try_next(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
-    let (curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
+    let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
+    let mut lines = Vec::new();
+    if let Some(auth) = &resource.spec.auth {
+        lines.push(export("PASSWORD", auth, &resource.metadata));
+        curl += r#" --oauth2-bearer "$PASSWORD""#;
+    }
     let body = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
-    vec![
-        format!("{curl} -i --data '{body}' {url}/api/v1/check"),
-        format!("{curl} --data '{body}' {url}/api/v1/explain"),
-    ]
+    lines.push(format!("{curl} -i --data '{body}' {url}/api/v1/check"));
+    lines.push(format!("{curl} --data '{body}' {url}/api/v1/explain"));
+    lines
 }
 
 #[cfg(test)]

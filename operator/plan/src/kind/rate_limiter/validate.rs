@@ -1,7 +1,7 @@
 //! From a RateLimiter to one that cannot be wrong.
 
 use kube::core::Resource;
-use quorate_api::{RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
+use quorate_api::{Auth, RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
 use quorate_wire::rate_limiter as wire;
 
 use super::shape::NAMES;
@@ -21,6 +21,7 @@ pub struct ValidRateLimiter {
     pub(super) generation: u64,
     pub(super) rules: Checked<Vec<wire::Rule>>,
     pub(super) response_headers: bool,
+    pub(super) auth: Option<Auth>,
     pub(super) limits: Checked<RateLimiterLimits>,
 }
 
@@ -70,6 +71,7 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
         generation: meta.generation.unwrap_or(0).unsigned_abs(),
         rules: Checked::new(rules),
         response_headers: spec.response_headers,
+        auth: spec.auth.clone(),
         limits: Checked::new(spec.limits.clone()),
     };
     faults.unless_any(valid)

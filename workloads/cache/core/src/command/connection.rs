@@ -1,6 +1,6 @@
 //! What a connection says of itself.
 
-use quorate_resp::{Version, integer};
+use quorate_resp::{Version, integer, is_password};
 
 use super::{Call, Refusal, Stop};
 use crate::engine::Wait;
@@ -35,13 +35,6 @@ pub(super) fn reset(call: &mut Call<'_>) -> Done {
     call.reply.version = Version::Resp2;
     call.reply.simple("RESET");
     Ok(())
-}
-
-/// Looks at all of a password, so that the time tells nothing of it.
-fn is_password(said: &[u8], password: &[u8]) -> bool {
-    let differs = said.iter().chain(std::iter::repeat(&0)).zip(password);
-    let differs = differs.fold(0, |sum, (said, own)| sum | said ^ own);
-    differs == 0 && said.len() == password.len()
 }
 
 fn log_in(call: &mut Call<'_>, user: &[u8], said: &[u8]) -> Result<(), Refusal> {

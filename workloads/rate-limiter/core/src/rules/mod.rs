@@ -30,6 +30,8 @@ pub struct Rule {
     pub when: Vec<Condition>,
     /// The keys whose values have a counter for each combination. Where one of them is missing the rule does not hold.
     pub by: Vec<String>,
+    /// Of one of them, which addresses are one value.
+    pub by_network: Option<Network>,
     /// What it does.
     pub effect: Effect,
     /// The names of rules that do not hold where this one does.
@@ -38,6 +40,17 @@ pub struct Rule {
     pub sharing: Sharing,
     /// What is said while the owner of a counter cannot be asked.
     pub on_partition: OnPartition,
+}
+
+/// Which addresses are counted together.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Network {
+    /// The key whose values they are.
+    pub key: String,
+    /// Those of IPv4 that begin with so many equal bits.
+    pub ipv4: u8,
+    /// The same, of IPv6.
+    pub ipv6: u8,
 }
 
 /// What a rule does.
@@ -111,6 +124,8 @@ const LONG: Micros = 3_600_000_000;
 
 /// No text has this byte, so that `ab` and `c` are not `a` and `bc`.
 const END: u8 = 0xff;
+/// Nor this one: no value is taken for a network.
+const NETWORK: u8 = 0xfe;
 
 fn text(hasher: &mut SipHasher13, text: &str) {
     hasher.write(text.as_bytes());
@@ -196,7 +211,7 @@ impl Rules {
             };
             let mut hasher = *hasher;
             for key in &rule.by {
-                text(&mut hasher, value(ask.entries, key)?);
+                rule.count_by(key, value(ask.entries, key)?, &mut hasher);
             }
             let root = self.root(rule, ask.entries);
             let claim = claim(at, ask, Some(number), quota, (&hasher, root));
@@ -215,7 +230,7 @@ impl Rules {
         let mut hasher = self.roots;
         if let Some(key) = rule.by.first() {
             text(&mut hasher, key);
-            text(&mut hasher, value(entries, key).unwrap_or_default());
+            rule.count_by(key, value(entries, key).unwrap_or_default(), &mut hasher);
         }
         hasher.finish128().as_u128() as u64
     }
@@ -297,6 +312,18 @@ fn value<'a>(entries: &[(&str, &'a str)], key: &str) -> Option<&'a str> {
 }
 
 impl Rule {
+    /// Takes in what a value is counted as.
+    fn count_by(&self, key: &str, value: &str, hasher: &mut SipHasher13) {
+        let by_network = self.by_network.as_ref().filter(|it| it.key == key);
+        match by_network.and_then(|it| it.of(value)) {
+            Some(network) => {
+                hasher.write_u8(NETWORK);
+                network.hash(hasher);
+            }
+            None => text(hasher, value),
+        }
+    }
+
     fn holds(&self, entries: &[(&str, &str)]) -> bool {
         let has = |key: &String| value(entries, key).is_some();
         let is_so = |condition: &Condition| {
@@ -304,6 +331,18 @@ impl Rule {
             values.any(|(_, value)| condition.test.is_so(value))
         };
         self.by.iter().all(has) && self.when.iter().all(is_so)
+    }
+}
+
+impl Network {
+    /// That of an address.
+    fn of(&self, value: &str) -> Option<IpNet> {
+        let address = address(value)?;
+        let length = match address {
+            IpAddr::V4(_) => self.ipv4,
+            IpAddr::V6(_) => self.ipv6,
+        };
+        Some(IpNet::new(address, length).ok()?.trunc())
     }
 }
 

@@ -25,6 +25,7 @@ fn rule(name: &str, when: &[(&str, Test)], by: &[&str]) -> Rule {
         domain: None,
         when: when.collect(),
         by: by.iter().map(|key| (*key).into()).collect(),
+        by_network: None,
         effect: QUOTA,
         replaces: vec![],
         sharing: Sharing::Owner,
@@ -206,4 +207,35 @@ proptest! {
         let expected: Vec<_> = all.iter().filter(is_meant).map(|rule| &*rule.name).collect();
         prop_assert_eq!(names(&rules, "d", &entries), expected.join(" "));
     }
+}
+
+#[test]
+fn addresses_of_one_network_have_one_counter_and_one_owner() {
+    let by_network = Some(Network {
+        key: "address".into(),
+        ipv4: 24,
+        ipv6: 64,
+    });
+    let rule = Rule {
+        by_network,
+        ..rule("a", &[], &["address", "proxy"])
+    };
+    let rules = Rules::new(vec![rule], (1, 2));
+    let of = |address, proxy| {
+        let claim = claims(&rules, "", &[("address", address), ("proxy", proxy)]).remove(0);
+        (claim.key, claim.root)
+    };
+    for (one, other, is_same) in [
+        ("192.0.2.1", "192.0.2.255", true),
+        ("192.0.2.1", "::ffff:192.0.2.7", true),
+        ("192.0.2.1", "192.0.3.1", false),
+        ("192.0.2.1", "192.0.2.0/24", false),
+        ("2001:db8::1", "2001:DB8:0:0:ffff::", true),
+        ("2001:db8::1", "2001:db8:0:1::1", false),
+        ("home", "work", false),
+    ] {
+        let (a, b) = (of(one, ""), of(other, ""));
+        assert_eq!((a.0 == b.0, a.1 == b.1), (is_same, is_same), "{other}");
+    }
+    assert_ne!(of("", "192.0.2.1").0, of("", "192.0.2.2").0, "another key");
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_rate_limiter_core::{Act, Algorithm, Ask, Purpose, Quota, Unit, Window};
-use quorate_resp::{Args, Parser, Reply, Version, integer};
+use quorate_resp::{Args, Parser, Reply, Version, integer, is_password};
 
 use crate::headers::seconds;
 use crate::limiter::{Limiter, TOGETHER};
@@ -13,18 +13,25 @@ use crate::limiter::{Limiter, TOGETHER};
 /// What is wrong with a request.
 type Wrong = &'static str;
 
+const NO_AUTH: Wrong = "NOAUTH Authentication required.";
+
 /// A connection's state.
 pub struct Session<'l> {
     limiter: &'l Limiter,
+    password: Option<&'l [u8]>,
+    /// Whether it said the password, or none is needed.
+    is_known: bool,
     version: Version,
     /// Nothing more is answered.
     pub ends: bool,
 }
 
 impl<'l> Session<'l> {
-    pub fn new(limiter: &'l Limiter) -> Self {
+    pub fn new(limiter: &'l Limiter, password: Option<&'l [u8]>) -> Self {
         Self {
             limiter,
+            password,
+            is_known: password.is_none(),
             version: Version::default(),
             ends: false,
         }
@@ -44,7 +51,7 @@ impl<'l> Session<'l> {
                 Ok(Some(length)) => {
                     let args = parser.args(&input[at..]);
                     at += length;
-                    match is_throttle(args) {
+                    match self.is_known && is_throttle(args) {
                         true => asked.push(Throttle::read(args)),
                         false => {
                             self.throttle(&mut asked, output).await;
@@ -95,7 +102,20 @@ impl<'l> Session<'l> {
             return self.hello(args, output);
         }
         let mut reply = Reply::new(output, self.version);
-        if is("PING") {
+        if is("QUIT") {
+            reply.ok();
+            self.ends = true;
+        } else if is("POST") || is("Host:") {
+            // Any web page can make a browser send such a request here, and what follows would be commands.
+            self.ends = true;
+        } else if is("AUTH") {
+            match self.auth(args) {
+                Ok(()) => reply.ok(),
+                Err(wrong) => reply.error(wrong),
+            }
+        } else if !self.is_known {
+            reply.error(NO_AUTH);
+        } else if is("PING") {
             match args.get(1) {
                 Some(word) => reply.bulk(word),
                 None => reply.simple("PONG"),
@@ -106,12 +126,6 @@ impl<'l> Session<'l> {
             reply.array(0);
         } else if is("CONFIG") {
             reply.map(0);
-        } else if is("QUIT") {
-            reply.ok();
-            self.ends = true;
-        } else if is("POST") || is("Host:") {
-            // Any web page can make a browser send such a request here, and what follows would be commands.
-            self.ends = true;
         } else {
             let name = String::from_utf8_lossy(name);
             reply.error(format!(
@@ -120,15 +134,46 @@ impl<'l> Session<'l> {
         }
     }
 
-    fn hello(&mut self, args: Args<'_>, output: &mut Vec<u8>) {
-        self.version = match args.get(1) {
+    fn auth(&mut self, args: Args<'_>) -> Result<(), Wrong> {
+        match args.len() {
+            2 if self.password.is_none() => Err(
+                "ERR AUTH <password> called without any password configured for the default user",
+            ),
+            2 => self.log_in(b"default", &args[1]),
+            3 => self.log_in(&args[1], &args[2]),
+            _ => Err("ERR wrong number of arguments for 'auth' command"),
+        }
+    }
+
+    fn log_in(&mut self, user: &[u8], said: &[u8]) -> Result<(), Wrong> {
+        let is_right = self.password.is_none_or(|it| is_password(said, it));
+        if user != b"default" || !is_right {
+            return Err("WRONGPASS invalid username-password pair or user is disabled.");
+        }
+        self.is_known = true;
+        Ok(())
+    }
+
+    /// The version that `HELLO` asks for, of one who may.
+    fn greeted(&mut self, args: Args<'_>) -> Result<Version, Wrong> {
+        let version = match args.get(1) {
             None => self.version,
             Some(b"2") => Version::Resp2,
             Some(b"3") => Version::Resp3,
-            Some(_) => {
-                let words = "NOPROTO unsupported protocol version";
-                return Reply::new(output, self.version).error(words);
-            }
+            Some(_) => return Err("NOPROTO unsupported protocol version"),
+        };
+        // Behind the version, or behind a name.
+        let mut options = (2..args.len().saturating_sub(2)).step_by(2);
+        if let Some(at) = options.find(|at| args[*at].eq_ignore_ascii_case(b"AUTH")) {
+            self.log_in(&args[at + 1], &args[at + 2])?;
+        }
+        self.is_known.then_some(version).ok_or(NO_AUTH)
+    }
+
+    fn hello(&mut self, args: Args<'_>, output: &mut Vec<u8>) {
+        self.version = match self.greeted(args) {
+            Ok(version) => version,
+            Err(wrong) => return Reply::new(output, self.version).error(wrong),
         };
         let mut reply = Reply::new(output, self.version);
         reply.map(4);

@@ -1,4 +1,4 @@
-# With certificates, more counters than the usual memory holds, and a rule whose text needs care in a file.
+# With certificates, a password, more counters than the usual memory holds, and a rule whose text needs care in a file.
 apiVersion: quorate.dev/v1alpha1
 kind: RateLimiter
 metadata:
@@ -14,8 +14,10 @@ spec:
       when:
         - { key: path, prefix: /it's/login }
       by: [remote_address]
+      byNetwork: { key: remote_address }
       limit: 5
       unit: Minute
       algorithm: SlidingLog
   limits: { maxCounters: 10000000 }
   tls: { secretName: certificates }
+  auth: { secretName: password }

@@ -1,0 +1,26 @@
+//! The password of clients.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::rules::{Rule, attach};
+
+/// The name of a Secret is a DNS subdomain.
+pub const PASSWORD_IS_A_NAME: Rule = (
+    "self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')",
+    "auth.secretName must be the name of a Secret in the same namespace, with the key password",
+);
+
+/// Where the clients' password is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schemars(transform = rules)]
+pub struct Auth {
+    /// A Secret with the key `password`.
+    #[schemars(length(min = 1, max = 253))]
+    pub secret_name: String,
+}
+
+fn rules(schema: &mut schemars::Schema) {
+    attach(schema, &[PASSWORD_IS_A_NAME]);
+}

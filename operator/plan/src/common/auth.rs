@@ -1,0 +1,35 @@
+//! The clients' password: how members get it, and how a person does.
+
+use kube::core::ObjectMeta;
+use quorate_api::Auth;
+
+use crate::pool::{Program, Secret};
+
+/// Where its Secret is mounted.
+const FOLDER: &str = "/etc/quorate-auth";
+
+/// The program, told where the password is if there is one.
+pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Program {
+    if let Some(auth) = auth {
+        let file = format!("{FOLDER}/password");
+        program.environment.push(("QUORATE_PASSWORD_FILE", file));
+        program.secrets.push(Secret {
+            volume: "quorate-auth",
+            name: auth.secret_name.clone(),
+            path: FOLDER,
+        });
+    }
+    program
+}
+
+/// The line by which a person's shell has it in a variable.
+pub(crate) fn export(variable: &str, auth: &Auth, meta: &ObjectMeta) -> String {
+    let namespace = match meta.namespace.as_deref() {
+        None | Some("default") => String::new(),
+        Some(other) => format!(" -n {other}"),
+    };
+    format!(
+        r#"export {variable}="$(quorate get secret {}{namespace} -o json | sed -n 's/.*"password": "\(.*\)".*/\1/p' | base64 -d)""#,
+        auth.secret_name
+    )
+}

@@ -1,0 +1,9 @@
+//! What `AUTH` says, held against what it should.
+
+/// Looks at all of a password, so that the time tells nothing of it.
+#[must_use]
+pub fn is_password(said: &[u8], password: &[u8]) -> bool {
+    let differs = said.iter().chain(std::iter::repeat(&0)).zip(password);
+    let differs = differs.fold(0, |sum, (said, own)| sum | said ^ own);
+    differs == 0 && said.len() == password.len()
+}

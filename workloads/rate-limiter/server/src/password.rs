@@ -1,0 +1,85 @@
+//! The password, where there is one: `AUTH` for clients of Redis, and a bearer token for the others. Health and reflection tell
+//! nothing of limits, and ask for none.
+
+use std::sync::Arc;
+
+use ::http::header::{AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE};
+use ::http::{HeaderMap, StatusCode};
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
+use quorate_node::http::problem::Refusal;
+use quorate_resp::is_password;
+use tonic::Status;
+
+/// What clients must give.
+pub type Password = Arc<[u8]>;
+
+const WAY_OUT: &str = "Give the password as `Authorization: Bearer PASSWORD`.";
+
+/// These routes, for those who give it.
+pub fn guarded(routes: Router, password: Option<Password>) -> Router {
+    match password {
+        Some(password) => routes.layer(from_fn_with_state(password, guard)),
+        None => routes,
+    }
+}
+
+async fn guard(State(password): State<Password>, request: Request, next: Next) -> Response {
+    let headers = request.headers();
+    if token(headers).is_some_and(|said| is_password(said, &password)) {
+        return next.run(request).await;
+    }
+    let kind = headers.get(CONTENT_TYPE);
+    if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
+        return Status::unauthenticated(WAY_OUT).into_http();
+    }
+    let status = StatusCode::UNAUTHORIZED;
+    let refusal = Refusal::new(status, "no-password", "Password needed", WAY_OUT);
+    let refusal = refusal.field(AUTHORIZATION.as_str());
+    ([(WWW_AUTHENTICATE, "Bearer realm=\"quorate\"")], refusal).into_response()
+}
+
+fn token(headers: &HeaderMap) -> Option<&[u8]> {
+    const SCHEME: &[u8] = b"Bearer ";
+    let said = headers.get(AUTHORIZATION)?.as_bytes();
+    let (scheme, token) = said.split_at_checked(SCHEME.len())?;
+    scheme.eq_ignore_ascii_case(SCHEME).then_some(token)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use tower::ServiceExt;
+
+    use super::*;
+
+    /// The status of HTTP, and that of gRPC.
+    async fn ask(kind: &str, said: Option<&str>) -> (u16, Option<String>) {
+        let routes = Router::new().fallback(|| async {});
+        let routes = guarded(routes, Some(b"open sesame"[..].into()));
+        let mut request = Request::post("/").header(CONTENT_TYPE, kind);
+        if let Some(said) = said {
+            request = request.header(AUTHORIZATION, said);
+        }
+        let response = routes.oneshot(request.body(Body::empty()).unwrap());
+        let response = response.await.unwrap();
+        let code = response.headers().get("grpc-status");
+        let code = code.map(|code| code.to_str().unwrap().to_owned());
+        (response.status().as_u16(), code)
+    }
+
+    #[tokio::test]
+    async fn who_does_not_give_it_is_told_so_in_his_own_protocol() {
+        let (http, grpc) = ("application/json", "application/grpc+proto");
+        for kind in [http, grpc] {
+            assert_eq!(ask(kind, Some("bearer open sesame")).await, (200, None));
+        }
+        let wrong = ["Bearer open sesam", "Bearer ", "Basic  open sesame", "B"];
+        for said in wrong.map(Some).into_iter().chain([None]) {
+            assert_eq!(ask(http, said).await, (401, None), "{said:?}");
+            assert_eq!(ask(grpc, said).await, (200, Some("16".into())), "{said:?}");
+        }
+    }
+}
