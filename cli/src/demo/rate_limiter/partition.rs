@@ -38,7 +38,9 @@ async fn is_alone(member: &str, alone: bool) -> anyhow::Result<Option<()>> {
     for (answer, _) in ANSWERS {
         for user in users(answer) {
             let said = post(member, "/api/v1/explain", &json!({ "descriptor": user })).await?;
-            if said["rules"][0]["onPartition"].is_null() == alone {
+            let said = &said["rules"][0];
+            let has_owner = said["onPartition"].is_null() || !said["inDoubtMs"].is_null();
+            if has_owner == alone {
                 return Ok(None);
             }
         }
@@ -95,15 +97,16 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             is_alone(&members[1], false).await
         })
         .await?;
-    scene.say("the two others have taken over what was its own");
+    scene.say("the two others have taken over what was its own, and do not know what it counted");
     let mut both = allowed(&members[1], &users("Deny"), LIMIT).await?;
     let other = allowed(&members[2], &users("Deny"), LIMIT).await?;
     both.iter_mut()
         .zip(other)
         .for_each(|(sum, more)| *sum += more);
+    let refused = both.iter().filter(|both| **both == 0).count();
     claims.push(Claim::new(
         both.iter().all(|both| *both <= LIMIT),
-        "together those keep the whole limit",
+        format!("together those keep the whole limit; with Deny they refuse the {refused} users that were its own"),
     ));
     scene.watch(10).await;
     cut.heal()?;
@@ -114,9 +117,8 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         })
         .await?;
     let after = allowed(&members[0], &users("Deny"), 1).await?;
-    let refused = after.iter().filter(|after| **after == 0).count();
     claims.push(Claim::new(
-        refused == USERS,
+        after.iter().zip(both).all(|(after, both)| after + both <= LIMIT),
         "who is back goes by what the others counted, and refuses who has had his limit",
     ));
     Ok(claims)

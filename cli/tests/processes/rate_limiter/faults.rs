@@ -1,4 +1,4 @@
-//! Users who have used up their limits ask on through faults: how many more go on is held against what is promised.
+//! Users who have used up their limits ask on through faults: with `Deny` nothing more goes on.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,13 +20,6 @@ const RULES: [(&str, &str, &str); 4] = [
     ("told", "Gossip", "Hour"),
     ("daily", "Owner", "Day"),
 ];
-/// How many more of one user may go on by each of them.
-type Bounds = [usize; RULES.len()];
-const NONE: Bounds = [0; 4];
-const OWNER_LOST: Bounds = [LIMIT, LIMIT, 0, 0];
-/// Members that begin with nothing may each let a limit through before they hear of each other.
-const ALL_LOST: Bounds = [LIMIT, LIMIT, 3 * LIMIT, 0];
-
 fn strict() -> Value {
     let mut spec = spec();
     let rules = RULES.map(|(key, sharing, unit)| {
@@ -68,7 +61,6 @@ impl Limiter {
     fn suffer(
         &self,
         fault: &str,
-        most: Bounds,
         inject: impl FnOnce() -> Result<()> + Send,
     ) -> Result<()> {
         let mut more = More::default();
@@ -88,8 +80,7 @@ impl Limiter {
             more.use_up(&self.up)
         })?;
         let more = more.0.map(|users| users.into_iter().max().unwrap_or(0));
-        println!("rate limiter: {fault}: {more:?} more went on, of {most:?} that may");
-        let holds = more.iter().zip(most).all(|(more, most)| *more <= most);
+        let holds = more.iter().all(|more| *more == 0);
         ensure!(holds, "{fault}: {more:?} more went on by {RULES:?}");
         Ok(())
     }
@@ -146,6 +137,16 @@ fn is_ready(member: &Member) -> bool {
     sh(&format!("curl -fsS http://{}:7073/readyz", member.address)).is_ok()
 }
 
+/// Who refuses everybody keeps every bound.
+fn nothing_is_in_doubt(up: &Up) -> Result<()> {
+    for member in up.members()? {
+        let metrics = sh(&format!("curl -sS http://{}:7073/metrics", member.address))?;
+        let is_whole = metrics.contains("\nquorate_rate_limiter_in_doubt_total 0\n");
+        ensure!(is_whole, "{} has lost counters", member.name);
+    }
+    Ok(())
+}
+
 fn volume(member: &Member) -> PathBuf {
     format!("default/data-{}", member.name).into()
 }
@@ -170,7 +171,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
     let limiter = Limiter::start(&folder, 5)?;
     let (up, members) = (&limiter.up, limiter.up.members()?);
     wait_written(up, &disk)?;
-    limiter.suffer("one is stopped", OWNER_LOST, || {
+    limiter.suffer("one is stopped", || {
         signal(members[0].pid, Signal::STOP)?;
         limiter
             .load
@@ -178,7 +179,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
             .and(signal(members[0].pid, Signal::CONT))
     })?;
     wait_written(up, &disk)?;
-    limiter.suffer("one is cut off", OWNER_LOST, || {
+    limiter.suffer("one is cut off", || {
         let cut = Cut::between(
             members[1].address,
             &[members[0].address, members[2].address],
@@ -195,11 +196,11 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
         },
     )?;
     wait_written(up, &disk)?;
-    limiter.suffer("one is killed", OWNER_LOST, || {
+    limiter.suffer("one is killed", || {
         signal(members[2].pid, Signal::KILL)?;
         wait_replaced(up, &members[2..])
     })?;
-    limiter.suffer("all disks are full", NONE, || {
+    limiter.suffer("all disks are full", || {
         members
             .iter()
             .try_for_each(|it| disk.ail(&volume(it), Fault::Room(0)))?;
@@ -208,7 +209,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
         borne
     })?;
     wait_written(up, &disk)?;
-    limiter.suffer("all are killed, un-synced bytes lost", ALL_LOST, || {
+    limiter.suffer("all are killed, un-synced bytes lost", || {
         up.lose_power(&disk, Crash::Lose, DEADLINE)?;
         wait_replaced(up, &members)
     })?;
@@ -223,7 +224,7 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
     let (up, mut spec) = (&limiter.up, strict());
     for replicas in [5, 3] {
         spec["replicas"] = replicas.into();
-        limiter.suffer(&format!("{replicas} members"), NONE, || {
+        limiter.suffer(&format!("{replicas} members"), || {
             up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
             up.wait("so many run", DEADLINE, || {
                 Ok(up.members()?.len() == replicas)
@@ -232,11 +233,12 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
         })?;
     }
     spec["logging"] = json!({ "format": "Json" });
-    limiter.suffer("a rolling upgrade", NONE, || {
+    limiter.suffer("a rolling upgrade", || {
         let old = up.members()?;
         up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
         wait_replaced(up, &old)
     })?;
+    nothing_is_in_doubt(up)?;
     limiter.finish()
 }
 

@@ -47,6 +47,10 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     };
     let daily = json!({ "name": "daily", "by": ["daily"], "limit": LIMIT, "unit": "Day" });
     add_rule(&mut spec, daily)?;
+    let strict = json!({
+        "name": "strict", "by": ["strict"], "limit": LIMIT, "unit": "Hour", "algorithm": "SlidingLog", "onPartition": "Deny",
+    });
+    add_rule(&mut spec, strict)?;
     let mut up = super::start(folder.path(), &spec)?;
     let endpoints = up.endpoints(KIND, "demo")?;
     ensure!(endpoints.len() == 3, "{endpoints:?}");
@@ -82,11 +86,12 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     ensure!(kept >= first.len() / 2, "{more:?}");
     ensure!(more.iter().all(|more| *more <= SHARES), "{more:?}");
 
+    let mut strict = allowed_by("strict", &endpoints, LIMIT)?;
+    ensure!(strict.iter().all(|it| *it > 0), "nothing is lost yet: {strict:?}");
     let killed = up.members()?.remove(0);
     signal(killed.pid, Signal::KILL)?;
-    // Who it was that kept a limit is gone with what he counted: each user gets one limit more at most, and the shares that
-    // the others let through meanwhile.
-    let most = LIMIT + SHARES;
+    // Who it was that kept a limit is gone with what he counted: each user gets the shares that the others let through
+    // meanwhile, and that of who takes over.
     let mut since = vec![0; first.len()];
     up.wait(
         "the limits of the one that was killed are kept again",
@@ -95,17 +100,19 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
             let now = allowed(&endpoints[1..], 1)?;
             add(&mut since, &now);
             std::thread::sleep(Duration::from_millis(50));
-            let begun_anew = since.iter().any(|since| *since > SHARES);
-            Ok(begun_anew && now.iter().all(|allowed| *allowed == 0))
+            let is_taken_over = since.iter().any(|since| *since > SHARES);
+            Ok(is_taken_over && now.iter().all(|allowed| *allowed == 0))
         },
     )?;
     println!("let through after one of three was killed, by user: {since:?}");
-    ensure!(since.iter().all(|since| *since <= most), "{since:?}");
+    ensure!(since.iter().all(|since| *since <= LIMIT), "{since:?}");
 
     // What counts for longer than an hour is there again when everything was gone.
     up.wait("all are ready again", DEADLINE, || {
         Ok(up.get(KIND, "demo")?["status"]["readyReplicas"] == 3)
     })?;
+    add(&mut strict, &allowed_by("strict", &endpoints, LIMIT)?);
+    ensure!(strict.iter().all(|it| *it <= LIMIT), "with Deny: {strict:?}");
     allowed_by("daily", &endpoints, LIMIT)?;
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
@@ -115,6 +122,8 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     println!("let through beyond the limit after a restart of everything, by user: {more:?}");
     let kept = more.iter().filter(|more| **more == 0).count();
     ensure!(kept >= more.len() / 2, "{more:?}");
+    let more = allowed_by("strict", &up.endpoints(KIND, "demo")?, 1)?;
+    ensure!(more.iter().all(|it| *it == 0), "with Deny: {more:?}");
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
     Ok(())

@@ -72,13 +72,17 @@ impl World {
         let (id, is_in) = (process.id().clone(), ring.has(process.id()));
         let is_last = ring.members.keys().all(|name| *name == id.name);
         if process.leaves && (is_last || !is_in && process.followed == version) {
+            if is_last {
+                self.oracle.losses.may_be();
+            }
             self.counters.add("processes that ended as they should");
             return self.restart(at);
         }
         let command = match process.leaves {
             true => is_in.then_some(Command::Leave(id)),
             false => {
-                let joins = !is_in && process.seat.may_join(clock);
+                let is_due = !process.has_begun || process.followed == version;
+                let joins = is_due && !is_in && process.seat.may_join(clock);
                 joins.then(|| Command::Join {
                     replaces: ring.members.get(&id.name).copied(),
                     id,
@@ -126,6 +130,7 @@ impl World {
         let (now, words) = (self.now(), format!("{command:?}"));
         if self.ring.apply(command) {
             self.counters.add("changes of the ring");
+            self.oracle.losses.changed(&self.ring, now);
             self.trace
                 .event(now, &[2, self.ring.version], || format!("ring: {words}"));
         }
@@ -146,6 +151,7 @@ impl World {
             let is_late = self.away[at].is_some_and(|since| since + self.swarm.away <= now);
             if is_late && let Some(id) = self.ring.id(&self.places[at].name) {
                 self.counters.add("gone from the ring");
+                self.oracle.losses.may_be();
                 self.change(Command::Leave(id));
             }
         }

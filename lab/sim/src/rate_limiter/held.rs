@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_rate_limiter_core::{Claim, Decision, Finding, HOLD, Purpose};
+use quorate_rate_limiter_core::{Claim, Decision, Finding, HOLD, Purpose, Source};
 
 use crate::queue::Time;
 
@@ -71,7 +71,8 @@ impl Held {
             return;
         };
         let is_late = hold.since + HOLD * (100 - DRIFT_PERCENT) / 100 <= now;
-        let is_sure = !is_late && !hold.doubtful.contains(&claim.key);
+        let is_whole = finding.source == Source::Counter;
+        let is_sure = is_whole && !is_late && !hold.doubtful.contains(&claim.key);
         let was_held = hold.counts.remove(&claim.key).is_some();
         assert!(
             finding.fits || !was_held || !is_sure,

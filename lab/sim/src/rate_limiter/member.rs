@@ -134,11 +134,14 @@ impl World {
             seat.id().name,
             ring.version
         );
-        let decision = process.counters.decide(claims, purpose, time);
+        let (members, counters) = (process.members, &mut process.counters);
+        let decision = process.deeds.decide(claims, members, clock, |claims| {
+            counters.decide(claims, purpose, time)
+        });
         let (id, len) = (process.id().clone(), process.counters.len());
         assert!(len <= self.swarm.most, "memory: {len} counters");
         let said = (ring.version, purpose, claims, &decision);
-        self.oracle.decided(&id, said, &mut self.counters, now);
+        self.oracle.decided((&id, members), said, &mut self.counters, now);
         self.trace
             .event(now, &[3, at as u64, decision.is_allowed.into()], || {
                 format!("{} decides as the owner: {}", id.name, decision.is_allowed)
@@ -162,20 +165,22 @@ impl World {
 
     fn decide_by_hearsay(&mut self, at: usize, request: &Request) {
         let (now, time) = (self.now(), self.places[at].time(self.now()));
+        let clock = self.places[at].clock(now);
         let Some(process) = self.places[at].process.as_mut() else {
             return;
         };
         let (claims, members) = (&request.claims, process.members);
-        let counters = &mut process.counters;
+        let (counters, deeds) = (&mut process.counters, &process.deeds);
         let purpose = Purpose::Decide;
         let found = process
             .gossip
             .decide(claims, purpose, members, time, |seen| {
-                counters.decide(seen, purpose, time)
+                deeds.decide(seen, members, clock, |it| counters.decide(it, purpose, time))
             });
+        found.iter().for_each(|it| self.oracle.losses.judge_doubt(it));
         let ring = process.seat.ring().cloned().unwrap_or_default();
         for (claim, finding) in claims.iter().zip(found).filter(|(_, it)| it.fits) {
-            let has_heard = matches!(finding.source, Source::Hearsay(_));
+            let has_heard = finding.source != Source::Alone;
             if !has_heard && claim.on_partition == OnPartition::Allow {
                 continue;
             }
@@ -226,6 +231,7 @@ impl World {
 
     /// Gives away what is another's now, and then says so.
     pub(super) fn hand_over(&mut self, at: usize) {
+        let clock = self.places[at].clock(self.now());
         let time = self.places[at].time(self.now());
         let Some(process) = self.places[at].process.as_mut() else {
             return;
@@ -236,6 +242,11 @@ impl World {
         let id = process.id().clone();
         process.counters.close(&change, time);
         let pieces = process.counters.hand_over(0..usize::MAX, &change, time);
+        let mut given = process.deeds.give(&change, clock);
+        if !process.counters.has_all() {
+            given.clear();
+            self.oracle.losses.may_be();
+        }
         process.followed = change.after().version;
         self.counters
             .add_many("counters handed over", pieces.len() as u32);
@@ -248,7 +259,8 @@ impl World {
         let version = change.after().version;
         let others = change.after().members.keys();
         for name in others.filter(|name| **name != id.name) {
-            let follows = Notice::Follows(id.clone(), version).encode();
+            let vouched = given.remove(name).unwrap_or_default();
+            let follows = Notice::Follows(id.clone(), version, vouched).encode();
             let carried = carried.remove(name).unwrap_or_default();
             self.send(at, name, Frame::Said(follows, carried));
         }
@@ -332,7 +344,9 @@ impl World {
             }
             Message::Notice(Notice::Plea(from, Plea::Borrow { number, wanted })) => {
                 let until = clock + Duration::from_micros(LOAN_ENDS);
-                if !process.seat.decides_until(wanted.root, clock, until) {
+                let counter = (wanted.key, wanted.root);
+                let doubt = process.deeds.doubt(counter, &wanted.quota, clock);
+                if doubt.is_some() || !process.seat.decides_until(wanted.root, clock, until) {
                     return;
                 }
                 let members = process.members;
@@ -358,7 +372,8 @@ impl World {
                 let taken = process.counters.take_over(&piece, time);
                 assert!(taken.is_ok(), "codec: {taken:?}");
             }
-            Message::Notice(Notice::Follows(id, version)) => {
+            Message::Notice(Notice::Follows(id, version, vouched)) => {
+                process.deeds.take(version, &vouched, clock);
                 process.seat.hear(id, version);
                 process.has_begun |= process.seat.is_settled(clock);
             }

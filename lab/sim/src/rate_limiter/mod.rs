@@ -13,10 +13,12 @@
 //! | `nemesis` | who breaks things, and the end of that |
 //! | `oracle` | what must be true: who knows of which requests, and lets no more through |
 //! | `held` | the same of what is set aside |
+//! | `losses` | and of what all owners let through together, whoever of them is lost |
 
 mod accord;
 mod group;
 mod held;
+mod losses;
 mod member;
 mod nemesis;
 mod oracle;

@@ -1,14 +1,15 @@
 //! What must be true. The oracle follows who knows of which requests: what a process counted itself, and what others handed
-//! over to it. Of all that it knows no more may go on than the limit; what died with somebody nobody can know.
+//! over to it. Of all that it knows no more may go on than the limit; of what died with somebody `losses` knows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_rate_limiter_core::gossip::MAX_LAG;
 use quorate_rate_limiter_core::ring::{Id, Ring, Succession, is_everybodys, outlives_its_owner};
-use quorate_rate_limiter_core::{Amount, Claim, Decision, Micros, OnPartition, Purpose};
+use quorate_rate_limiter_core::{Amount, Claim, Decision, Micros, OnPartition, Purpose, Source};
 
 use super::held::Held;
+use super::losses::Losses;
 use crate::counters::Counters;
 use crate::queue::{Time, ms};
 
@@ -55,6 +56,7 @@ pub struct Oracle {
     /// What each let through alone, as one of so many.
     shares: BTreeMap<(u64, u128, u32), Vec<(Time, u32)>>,
     held: Held,
+    pub losses: Losses,
 }
 
 /// The part of a window that is the same by all clocks, and what may belong to it by any.
@@ -85,10 +87,10 @@ impl Oracle {
         sum(known.taken.values().chain(loans.flatten()), now, length)
     }
 
-    /// An owner decided, by this version of the ring.
+    /// An owner decided, as one of so many and by this version of the ring.
     pub fn decided(
         &mut self,
-        id: &Id,
+        (id, members): (&Id, u32),
         (version, purpose, claims, decision): (u64, Purpose, &[Claim], &Decision),
         counters: &mut Counters,
         now: Time,
@@ -120,11 +122,15 @@ impl Oracle {
             let oldest = longest + UNDER_WAY;
             known.taken.retain(|_, (at, _)| *at + oldest > now);
             let known = &self.known[&place];
+            self.losses.judge_doubt(finding);
+            let is_in_doubt = matches!(finding.source, Source::Doubt(_));
             if claim.is_shadow {
                 counters.add_if("over a limit that only counts", !finding.fits);
                 continue;
             }
             counters.add_if("refused for want of a counter", finding.is_crowded_out);
+            counters.add_if("let through in doubt", is_in_doubt && is_allowed);
+            counters.add_if("refused in doubt", is_in_doubt && !finding.fits);
             let limit = claim.quota.limit;
             if is_allowed {
                 let count = self.count(known, now, shortest) + claim.cost;
@@ -136,6 +142,7 @@ impl Oracle {
                 if !purpose.counts() {
                     continue;
                 }
+                self.losses.taken(claim, Some((count, members)), shortest, now);
                 self.number += 1;
                 let (number, taken) = (self.number, (now, claim.cost));
                 let known = self.known.entry(place).or_default();
@@ -145,8 +152,13 @@ impl Oracle {
                 let late = if known.is_inherited { UNDER_WAY } else { 0 };
                 let held = self.held.of(id.incarnation, claim.key, now);
                 let count = self.count(known, now, longest + late) + held + claim.cost;
+                let reserved = match claim.on_partition {
+                    OnPartition::Local if is_in_doubt => limit / members * (members - 1),
+                    OnPartition::Deny if is_in_doubt => limit,
+                    _ => 0,
+                };
                 assert!(
-                    count > limit,
+                    count + reserved > limit,
                     "atomic: {} refused request {count} of {limit}",
                     id.name
                 );
@@ -175,6 +187,7 @@ impl Oracle {
     pub fn spent(&mut self, number: u64, claim: &Claim, now: Time) {
         let spent = self.spent.entry(number).or_default();
         spent.push((now, claim.cost));
+        self.losses.taken(claim, None, windows(claim).0, now);
         let knows = |known: &&Known| known.loans.contains(&number) && !known.is_joined;
         let limit = claim.quota.limit;
         for known in self.known.values().filter(knows) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::Purses;
-use quorate_rate_limiter_core::ring::{Id, Ring, Seat, Succession};
+use quorate_rate_limiter_core::ring::{Deeds, Id, Ring, Seat, Succession};
 use quorate_rate_limiter_core::{Claim, Counters, Micros};
 
 use super::accord::{Joint, Part};
@@ -40,6 +40,7 @@ pub struct Process {
     /// How far its wall clock was ahead when it took the time.
     pub ahead: Micros,
     pub seat: Seat,
+    pub deeds: Deeds,
     pub counters: Counters,
     pub purses: Purses,
     pub gossip: Gossip,
@@ -78,6 +79,7 @@ impl Process {
         let is_newer = before.version < ring.version;
         if is_newer {
             let change = Succession::new(self.seat.id(), &before, &ring);
+            self.deeds.learn(&before, &ring, clock);
             self.changes.push_back(change);
         }
         self.seat.learn(ring, asked, clock);
@@ -110,6 +112,7 @@ impl Place {
             started: now,
             ahead,
             seat: Seat::new(id.clone()),
+            deeds: Deeds::new(id.clone()),
             counters: Counters::new(most),
             purses: Purses::new(incarnation << 20),
             gossip: Gossip::new(id),

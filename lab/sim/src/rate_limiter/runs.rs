@@ -7,7 +7,7 @@ use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
 /// What a long run must have reached.
-const DEMANDED: [&str; 30] = [
+const DEMANDED: [&str; 32] = [
     "let through by the owner",
     "refused by the owner",
     "refused for want of a counter",
@@ -26,6 +26,8 @@ const DEMANDED: [&str; 30] = [
     "counters handed over",
     "counters told to who has them next",
     "counters lost with their owner",
+    "let through in doubt",
+    "refused in doubt",
     "changes of the ring",
     "thrown out of the ring alive",
     "gone from the ring",

@@ -162,7 +162,8 @@ impl AtWork for Asked {
             beyond.iter().all(|allowed| *allowed == 0),
             "who has used up a limit is let through: {beyond:?}"
         );
-        let most = (1 + self.faults) * (LIMIT + SHARES);
+        // The limit and all shares; and of each fault the shares of new processes, and of who takes over.
+        let most = (2 + self.faults) * LIMIT;
         let fits = |allowed: &usize| (LIMIT..=most).contains(allowed);
         ensure!(sum.iter().all(fits), "{LIMIT} to {most}: {sum:?}");
         let highest = sum.iter().max().copied().unwrap_or(0);

@@ -92,7 +92,8 @@ impl Reader<'_> {
     }
 }
 
-fn place<T: PartialEq>(all: &[T], one: &T) -> u8 {
+/// The number that [`Reader::one_of`] reads.
+pub fn place<T: PartialEq>(all: &[T], one: &T) -> u8 {
     let place = all.iter().position(|other| other == one);
     place.unwrap_or_default() as u8
 }

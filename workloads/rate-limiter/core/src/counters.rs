@@ -160,6 +160,8 @@ pub enum Source {
     Hearsay(Micros),
     /// What the rule says for when the others cannot be asked.
     Alone,
+    /// The same, and a counter of which something was lost that may count for so long.
+    Doubt(Micros),
 }
 
 impl Finding {

@@ -233,7 +233,10 @@ impl Gossip {
             }
             Finding {
                 fits: finding.fits || seen.is_shadow && !claim.is_shadow,
-                source,
+                source: match (source, finding.source) {
+                    (Source::Hearsay(_), doubt @ Source::Doubt(_)) => doubt,
+                    _ => source,
+                },
                 ..finding
             }
         });

@@ -39,4 +39,8 @@ quorate_planted::bugs! {
     SetAsideForEver,
     /// What is handed over to a member that has no counter left begins anew when it has.
     ForgetsWithoutRoom,
+    /// Who takes over with nothing begins with whole limits (nvcf: 14 admitted of 10 after a rollout).
+    BeginsAnew,
+    /// Who hands over what he took over with nothing says that it is whole.
+    DoubtStaysBehind,
 }

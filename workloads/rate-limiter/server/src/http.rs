@@ -100,9 +100,12 @@ struct Explained {
     decided_by: String,
     /// How old its knowledge was: none, of the one whose counter it is.
     age_ms: u64,
-    /// What it went by when the others could not be asked.
+    /// What it went by when the others could not be asked, or something was lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     on_partition: Option<OnPartition>,
+    /// For how long what was lost may still count.
+    #[serde(skip_serializing_if = "is_nothing")]
+    in_doubt_ms: u64,
 }
 
 #[derive(Serialize)]
@@ -166,7 +169,8 @@ impl Api {
     fn explained(&self, answer: RuleAnswer, said: &Said<'_>) -> Explained {
         let source = said.finding.source;
         let owner = match source {
-            Source::Counter => self.limiter.owner(said.claim),
+            Source::Doubt(_) if said.claim.sharing == Sharing::Gossip => None,
+            Source::Counter | Source::Doubt(_) => self.limiter.owner(said.claim),
             Source::Loan(_) | Source::Hearsay(_) | Source::Alone => None,
         };
         Explained {
@@ -175,9 +179,13 @@ impl Api {
             decided_by: owner.unwrap_or_else(|| self.name.clone()),
             age_ms: match source {
                 Source::Loan(age) | Source::Hearsay(age) => age.div_ceil(1000),
-                Source::Counter | Source::Alone => 0,
+                Source::Counter | Source::Alone | Source::Doubt(_) => 0,
             },
-            on_partition: (source == Source::Alone).then_some(said.claim.on_partition),
+            on_partition: matches!(source, Source::Alone | Source::Doubt(_)).then_some(said.claim.on_partition),
+            in_doubt_ms: match source {
+                Source::Doubt(rest) => rest.div_ceil(1000),
+                _ => 0,
+            },
         }
     }
 }
@@ -296,6 +304,10 @@ fn refusal(judgement: &Judgement) -> Refusal {
         match said.retry_after() {
             _ if said.finding.is_crowded_out => {
                 format!("All counters are in use, and the rule {name} needs another: raise limits.maxCounters.")
+            }
+            Some(after) if matches!(said.finding.source, Source::Doubt(_)) => {
+                let seconds = after.as_secs_f64();
+                format!("What was counted for the rule {name} is lost, and its onPartition refuses this. Try again in {seconds:.3} s.")
             }
             Some(after) => {
                 let seconds = after.as_secs_f64();

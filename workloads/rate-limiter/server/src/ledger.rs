@@ -100,6 +100,11 @@ impl Ledger {
         self.counters().close(succession, now);
     }
 
+    /// See [`Counters::has_all`].
+    pub fn has_all(&self) -> bool {
+        self.counters().has_all()
+    }
+
     /// Counters that go to others, from a place on, and the next place; none at the end.
     pub fn hand_over(&self, from: usize, succession: &Succession) -> Option<Pieces> {
         let (mut counters, now) = (self.counters(), self.clock.now());

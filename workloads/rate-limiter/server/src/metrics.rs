@@ -2,7 +2,7 @@
 //! memory though nobody had too much.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
-use quorate_rate_limiter_core::{Claim, Finding, Rule};
+use quorate_rate_limiter_core::{Claim, Finding, Rule, Source};
 
 use crate::rules::OWN;
 
@@ -17,6 +17,7 @@ pub struct Metrics {
     /// Counters that are held.
     pub counters: IntGauge,
     crowded_out: IntCounter,
+    in_doubt: IntCounter,
     decisions: IntCounterVec,
 }
 
@@ -41,12 +42,18 @@ impl Metrics {
             "quorate_rate_limiter_crowded_out_total",
             "Requests that were refused since all counters were in use",
         )?;
+        let in_doubt = IntCounter::new(
+            "quorate_rate_limiter_in_doubt_total",
+            "Requests that a rule decided on by its onPartition, since what was counted is lost",
+        )?;
+        registry.register(Box::new(in_doubt.clone()))?;
         registry.register(Box::new(decisions.clone()))?;
         registry.register(Box::new(counters.clone()))?;
         registry.register(Box::new(crowded_out.clone()))?;
         Ok(Self {
             counters,
             crowded_out,
+            in_doubt,
             decisions,
         })
     }
@@ -81,6 +88,9 @@ impl Metrics {
         tally.0[claim.rule.unwrap_or(last)][outcome].inc();
         if finding.is_crowded_out {
             self.crowded_out.inc();
+        }
+        if matches!(finding.source, Source::Doubt(_)) {
+            self.in_doubt.inc();
         }
     }
 }

@@ -44,6 +44,12 @@ impl Counters {
         self.end_loans_of(|amount| !succession.heirs(amount.key, amount.root).is_empty());
     }
 
+    /// Whether there was room for all that came and still counts: the rest cannot be handed on.
+    #[must_use]
+    pub fn has_all(&self) -> bool {
+        self.unplaced.is_over(self.now)
+    }
+
     /// Those of these places that others are to have, as [`Counters::take_over`] reads them, each piece behind a name.
     pub fn hand_over(
         &mut self,

@@ -22,6 +22,11 @@ impl Unplaced {
         *until = fresh_at.max(*until);
     }
 
+    /// Whether nothing counts any more.
+    pub fn is_over(&self, now: Micros) -> bool {
+        self.0.iter().all(|until| *until <= now)
+    }
+
     /// Whether there may be something of this key that still counts.
     pub fn has(&self, key: u128, now: Micros) -> bool {
         self.0.get(place(key)).is_some_and(|until| *until > now)

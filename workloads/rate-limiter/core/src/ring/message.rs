@@ -5,11 +5,14 @@
 //! go by the newer one before anything is decided.
 
 use super::Ring;
-use crate::codec::{Malformed, Reader, put_quota, put_text};
+use crate::codec::{Malformed, Reader, place, put_quota, put_text};
 use crate::{Act, Claim, Finding, OnPartition, Purpose, Sharing, Source};
 
 /// The first byte of a question. Notices have others.
 pub(super) const KIND: u8 = 0;
+
+/// In the order of their numbers.
+const ON_PARTITION: [OnPartition; 3] = [OnPartition::Local, OnPartition::Deny, OnPartition::Allow];
 
 /// Claims on counters that the other decides on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +40,7 @@ impl Question {
     /// As it is sent.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(28 + 52 * self.claims.len());
+        let mut out = Vec::with_capacity(28 + 53 * self.claims.len());
         out.push(KIND);
         out.extend(self.number.to_be_bytes());
         out.extend(self.version.to_be_bytes());
@@ -57,6 +60,7 @@ impl Question {
             out.extend(claim.cost.to_be_bytes());
             out.push(u8::from(claim.act == Act::GiveBack));
             out.push(u8::from(claim.is_shadow));
+            out.push(place(&ON_PARTITION, &claim.on_partition));
             put_quota(&mut out, &claim.quota);
         }
         out
@@ -100,10 +104,10 @@ fn claim(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
         cost: reader.number()?,
         act: reader.one_of(&[Act::Take, Act::GiveBack])?,
         is_shadow: reader.one_of(&[false, true])?,
+        on_partition: reader.one_of(&ON_PARTITION)?,
         // Who asks sees to these.
         sharing: Sharing::Owner,
         reserved: 0,
-        on_partition: OnPartition::Local,
         quota: reader.quota()?,
     })
 }
@@ -113,7 +117,7 @@ impl Answer {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let findings = self.findings.as_deref().unwrap_or_default();
-        let mut out = Vec::with_capacity(11 + 30 * findings.len());
+        let mut out = Vec::with_capacity(11 + 38 * findings.len());
         out.extend(self.number.to_be_bytes());
         out.push(u8::from(self.findings.is_ok()));
         if let Err(ring) = &self.findings {
@@ -128,6 +132,10 @@ impl Answer {
             out.extend(finding.fresh_in.to_be_bytes());
             out.extend(finding.wait.unwrap_or(u64::MAX).to_be_bytes());
             out.extend(finding.delay.to_be_bytes());
+            out.extend(match finding.source {
+                Source::Doubt(rest) => rest.to_be_bytes(),
+                _ => [0; 8],
+            });
         }
         out
     }
@@ -178,7 +186,10 @@ fn finding(reader: &mut Reader<'_>) -> Result<Finding, Malformed> {
         fresh_in: reader.long()?,
         wait: Some(reader.long()?).filter(|wait| *wait != u64::MAX),
         delay: reader.long()?,
-        source: Source::Counter,
+        source: match reader.long()? {
+            0 => Source::Counter,
+            rest => Source::Doubt(rest),
+        },
     })
 }
 
@@ -219,7 +230,7 @@ mod tests {
             is_shadow,
             sharing: Sharing::Owner,
             reserved: 0,
-            on_partition: OnPartition::Local,
+            on_partition: ON_PARTITION[cost as usize % 3],
             quota: Quota {
                 algorithm: ALGORITHMS[quota.0],
                 limit: quota.1,
@@ -250,7 +261,7 @@ mod tests {
                 fresh_in: claim.root,
                 wait: claim.is_shadow.then_some(claim.root >> 1),
                 delay: 7,
-                source: Source::Counter,
+                source: [Source::Counter, Source::Doubt(9)][claim.ask % 2],
             });
             let findings = Some(findings.collect()).filter(|_| number % 2 == 0);
             let findings = findings.ok_or_else(|| Ring {

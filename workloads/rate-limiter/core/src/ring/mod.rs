@@ -6,6 +6,7 @@
 //! | `seat` | when a member may decide: never two at a time on the same counter |
 //! | `message` | what members ask each other |
 //! | `succession` | which counters go to whom when it changes |
+//! | `deeds` | whether who has them knows all that was counted |
 //! | `notice` | what they tell each other, and want no answer to |
 //!
 //! # Why a counter never has two who decide
@@ -17,6 +18,7 @@
 //! It need not wait so long for those who say that they go by the change: they say so after all that they counted, so that the
 //! next owner continues where they were.
 
+mod deeds;
 mod machine;
 mod message;
 mod notice;
@@ -31,6 +33,7 @@ use siphasher::sip::SipHasher13;
 use siphasher::sip128::Hasher128;
 
 pub use crate::codec::Malformed;
+pub use deeds::{Deeds, Vouched};
 pub use machine::{Machine, read_ring, read_rules};
 pub use message::{Answer, Question};
 pub use notice::{Message, Notice};
@@ -85,10 +88,17 @@ pub enum Command {
     },
 }
 
+/// Roots of one slot have one owner. With so many each of a hundred members has about as much to do.
+const SLOTS: u16 = 4096;
+
+fn slot(root: u64) -> u16 {
+    (root % u64::from(SLOTS)) as u16
+}
+
 fn weight(name: &str, root: u64) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(name.as_bytes());
-    hasher.write_u64(root);
+    hasher.write_u16(slot(root));
     hasher.finish()
 }
 
@@ -129,6 +139,13 @@ impl Ring {
     pub fn owner(&self, root: u64) -> Option<&str> {
         let names = self.members.keys().map(String::as_str);
         names.max_by_key(|name| weight(name, root))
+    }
+
+    /// Whether this member does: of many members that is known sooner than who.
+    fn owns(&self, name: &str, root: u64) -> bool {
+        let own = weight(name, root);
+        let mut others = self.members.keys().filter(|other| *other != name);
+        self.members.contains_key(name) && others.all(|other| weight(other, root) < own)
     }
 
     /// Who decides on them next if this member goes; none where it does not decide now.

@@ -1,7 +1,7 @@
 //! What members tell each other, and want no answer to. It may be lost.
 
 use super::message::{put_ring, ring};
-use super::{Id, Question, Ring, message};
+use super::{Id, Question, Ring, Vouched, message};
 use crate::codec::{Malformed, Reader, put_quota, put_text};
 use crate::gossip::{News, Told};
 use crate::lease::Plea;
@@ -34,8 +34,9 @@ pub enum Notice {
     News(News),
     /// Counters that are the other's from now on, as [`crate::Counters::take_over`] reads them.
     Moved(Vec<u8>),
-    /// A process decides by this version of the ring from now on, or by a later one.
-    Follows(Id, u64),
+    /// A process decides by this version of the ring from now on, or by a later one; and what it vouches for, of the counters
+    /// that it sent before.
+    Follows(Id, u64, Vouched),
     /// The ring that a member goes by, to one who goes by an earlier one.
     Ring(Ring),
     /// What was set aside for this request is free again.
@@ -84,10 +85,11 @@ impl Notice {
                 out.push(MOVED);
                 out.extend(piece);
             }
-            Self::Follows(id, version) => {
+            Self::Follows(id, version, vouched) => {
                 out.push(FOLLOWS);
                 put_id(&mut out, id);
                 out.extend(version.to_be_bytes());
+                put_vouched(&mut out, vouched);
             }
             Self::Ring(ring) => {
                 out.push(RING);
@@ -130,7 +132,7 @@ impl Notice {
             },
             NEWS => Self::News(news(&mut reader)?),
             MOVED => return Ok(Self::Moved(reader.0.to_vec())),
-            FOLLOWS => Self::Follows(id(&mut reader)?, reader.long()?),
+            FOLLOWS => Self::Follows(id(&mut reader)?, reader.long()?, vouched(&mut reader)?),
             RING => return ring(reader).map(Self::Ring),
             RELEASE => Self::Release(reader.long()?),
             _ => return Err(Malformed),
@@ -212,6 +214,22 @@ fn amount(reader: &mut Reader<'_>) -> Result<Amount, Malformed> {
     })
 }
 
+fn put_vouched(out: &mut Vec<u8>, vouched: &Vouched) {
+    out.extend(vouched.everybodys.unwrap_or(u64::MAX).to_be_bytes());
+    out.extend((vouched.slots.len() as u16).to_be_bytes());
+    for (slot, rest) in &vouched.slots {
+        out.extend(slot.to_be_bytes());
+        out.extend(rest.to_be_bytes());
+    }
+}
+
+fn vouched(reader: &mut Reader<'_>) -> Result<Vouched, Malformed> {
+    let everybodys = Some(reader.long()?).filter(|rest| *rest != u64::MAX);
+    let slots = (0..reader.short()?).map(|_| Ok((reader.short()? as u16, reader.long()?)));
+    let slots = slots.collect::<Result<_, _>>()?;
+    Ok(Vouched { slots, everybodys })
+}
+
 fn put_id(out: &mut Vec<u8>, id: &Id) {
     put_text(out, &id.name);
     out.extend(id.incarnation.to_be_bytes());
@@ -258,11 +276,15 @@ mod tests {
             name: name.clone(),
             incarnation: root,
         };
+        let vouched = Vouched {
+            slots: vec![(count as u16, root), (7, 0)],
+            everybodys: count.is_multiple_of(2).then_some(count.into()),
+        };
         [
             Notice::Plea(name.clone(), borrow),
             Notice::Plea(name, back),
             Notice::Lent { number, key, lent },
-            Notice::Follows(from.clone(), number),
+            Notice::Follows(from.clone(), number, vouched),
             Notice::Ring(Ring {
                 version: number,
                 members: [(from.name.clone(), root), ("a-1".to_owned(), number)].into(),

@@ -69,6 +69,16 @@ impl Succession {
         }
     }
 
+    /// By which its counters were its own.
+    pub(super) fn before(&self) -> &Ring {
+        &self.before
+    }
+
+    /// The names of those who are new.
+    pub fn joining(&self) -> impl Iterator<Item = &str> {
+        self.joining.iter().map(String::as_str)
+    }
+
     /// What it changes to.
     #[must_use]
     pub fn after(&self) -> &Ring {

@@ -120,7 +120,7 @@ struct Compiled {
 }
 
 /// Counters of longer windows are kept through a restart of everything.
-const LONG: Micros = 3_600_000_000;
+pub(crate) const LONG: Micros = 3_600_000_000;
 
 /// No text has this byte, so that `ab` and `c` are not `a` and `bc`.
 const END: u8 = 0xff;

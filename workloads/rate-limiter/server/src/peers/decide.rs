@@ -52,11 +52,19 @@ impl Peers {
     ) -> Result<Vec<Finding>, Ring> {
         let decision = self
             .owns(claims, version)
-            .then(|| self.ledger.decide(claims, purpose));
+            .then(|| self.decide_here(claims, purpose));
         let decision = decision.filter(|_| self.owns(claims, version));
         decision
             .map(|decision| decision.findings)
             .ok_or_else(|| self.ring())
+    }
+
+    /// By this member's counters, as far as they are whole.
+    fn decide_here(&self, claims: &[Claim], purpose: Purpose) -> Decision {
+        let members = self.most_members.load(Ordering::Relaxed);
+        lock(&self.deeds).decide(claims, members, self.now(), |claims| {
+            self.ledger.decide(claims, purpose)
+        })
     }
 
     /// The one that it goes by.
@@ -240,7 +248,7 @@ impl Peers {
             self.alone.inc();
         }
         gossip.decide(claims, purpose, members, now, |seen| {
-            self.ledger.decide(seen, purpose)
+            self.decide_here(seen, purpose)
         })
     }
 

@@ -4,12 +4,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_rate_limiter_core::ring::{Notice, Succession};
+use tokio::time::timeout;
 
 use super::line::Line;
 use super::{Peers, lock};
+
+/// Who has just joined is there, but his name may not be known yet.
+const FOUND_WITHIN: Duration = Duration::from_secs(5);
 
 /// Hands over after each change, for ever, and tells of it.
 pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
@@ -44,7 +49,7 @@ impl Peers {
             let line = lock(&self.lines).get(&heir).cloned();
             let is_sent = match line {
                 Some(line) if !unreached.contains(&heir) => {
-                    line.deliver(&Notice::Moved(piece)).await
+                    line.deliver(line.connection(), &Notice::Moved(piece)).await
                 }
                 _ => false,
             };
@@ -56,6 +61,14 @@ impl Peers {
 
     /// Gives away what is another's now; then tells everybody that this member decides on it no more.
     async fn follow(&self, change: &Succession) {
+        let (id, version) = (self.id(), change.after().version);
+        let lines = lock(&self.lines).clone();
+        if self.has_begun() && change.joining().all(|name| name != id.name) {
+            let new = change.joining().filter_map(|name| lines.get(name));
+            let found = join_all(new.map(|line| line.opened(line.connection())));
+            let _ = timeout(FOUND_WITHIN, found).await;
+        }
+        let connections: Vec<_> = lines.values().map(Line::connection).collect();
         self.ledger.close(change);
         let (mut next, mut unreached) = (Some(0), BTreeSet::new());
         while let Some((pieces, place)) = next.and_then(|at| self.ledger.hand_over(at, change)) {
@@ -65,15 +78,22 @@ impl Peers {
         if !unreached.is_empty() {
             tracing::warn!(
                 ?unreached,
-                "these begin counters anew: they cannot be handed over"
+                "counters cannot be handed over to these, who go by onPartition for one window"
             );
         }
-        let notice = Notice::Follows(self.id(), change.after().version);
-        let lines: Vec<Line> = lock(&self.lines).values().cloned().collect();
-        join_all(lines.iter().map(|line| line.deliver(&notice))).await;
-        let version = change.after().version;
+        let mut given = lock(&self.deeds).give(change, self.now());
+        let has_all = self.ledger.has_all();
+        given.retain(|heir, _| has_all && !unreached.contains(heir));
+        let told = lines.iter().zip(connections).map(|((name, line), first)| {
+            // What was sent over a connection that broke may not have come.
+            let connection = line.connection();
+            let vouched = given.remove(name).filter(|_| connection == first);
+            let notice = Notice::Follows(id.clone(), version, vouched.unwrap_or_default());
+            async move { line.deliver(connection, &notice).await }
+        });
+        join_all(told).await;
         self.followed.store(version, Ordering::Relaxed);
-        if self.leaves.is_cancelled() {
+        if self.leaves.is_cancelled() || !change.after().has(&id) {
             self.must_read.notify_one();
         }
     }

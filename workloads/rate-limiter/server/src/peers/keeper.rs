@@ -130,7 +130,9 @@ impl Peers {
             let leaves = ring.has(&id) && !is_last;
             return leaves.then_some(Command::Leave(id));
         }
-        let joins = !ring.has(&id) && lock(&self.seat).may_join(self.now());
+        // Who was thrown out gets back what he hands over, so that must be there first.
+        let is_due = !self.has_begun() || self.has_followed();
+        let joins = is_due && !ring.has(&id) && lock(&self.seat).may_join(self.now());
         joins.then(|| Command::Join {
             replaces: ring.members.get(&id.name).copied(),
             id,

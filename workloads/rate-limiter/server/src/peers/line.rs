@@ -34,7 +34,8 @@ pub type Found = Result<Vec<Finding>, Option<Ring>>;
 #[derive(Clone, Debug)]
 pub struct Line {
     queue: mpsc::Sender<Said>,
-    is_open: watch::Receiver<bool>,
+    /// Rises when a connection begins, to an odd number, and when it ends.
+    state: watch::Receiver<u64>,
 }
 
 #[derive(Debug)]
@@ -55,9 +56,9 @@ impl Line {
     /// The connection is opened at once, and again whenever it broke, until nobody has the line any more.
     pub fn open(roads: Roads, to: String) -> Self {
         let (queue, said) = mpsc::channel(QUEUE);
-        let (opened, is_open) = watch::channel(false);
+        let (opened, state) = watch::channel(0);
         tokio::spawn(carry(roads, to, said, opened));
-        Self { queue, is_open }
+        Self { queue, state }
     }
 
     /// What the other has found, who is the owner by this version of the ring; unless it cannot be asked, does not answer soon,
@@ -84,12 +85,25 @@ impl Line {
         let _ = self.queue.try_send(Said::Told(notice.encode().into()));
     }
 
-    /// The same, for what is worth to wait for a connection; whether it was sent.
-    pub async fn deliver(&self, notice: &Notice) -> bool {
-        let (notice, mut is_open) = (Bytes::from(notice.encode()), self.is_open.clone());
+    /// The number of the connection that is open, or of the next one.
+    pub fn connection(&self) -> u64 {
+        *self.state.borrow() | 1
+    }
+
+    /// Returns when that one has begun, or the line is gone.
+    pub async fn opened(&self, connection: u64) {
+        let _ = self.state.clone().wait_for(|it| *it >= connection).await;
+    }
+
+    /// Tells it something that is worth to wait for a connection, over this one and no other: so it comes after all that was sent
+    /// there, or not at all. Whether it was sent.
+    pub async fn deliver(&self, connection: u64, notice: &Notice) -> bool {
+        let notice = Bytes::from(notice.encode());
         let sent = async {
-            is_open.wait_for(|is_open| *is_open).await.ok()?;
-            self.queue.send(Said::Told(notice)).await.ok()
+            self.opened(connection).await;
+            let place = self.queue.reserve().await.ok()?;
+            let is_open = *self.state.borrow() == connection;
+            is_open.then(|| place.send(Said::Told(notice)))
         };
         matches!(timeout(STALL, sent).await, Ok(Some(())))
     }
@@ -99,7 +113,7 @@ async fn carry(
     roads: Roads,
     to: String,
     mut queue: mpsc::Receiver<Said>,
-    is_open: watch::Sender<bool>,
+    state: watch::Sender<u64>,
 ) {
     loop {
         let address = format!("{to}{}:{}", roads.domain, roads.port);
@@ -111,9 +125,9 @@ async fn carry(
         let ended = match dialled {
             Ok(conn) => {
                 let frames = Framed::new(Impatient::new(conn, STALL), codec());
-                is_open.send_replace(true);
+                state.send_modify(|state| *state += 1);
                 let ended = talk(frames, &roads.cluster, &mut queue).await;
-                is_open.send_replace(false);
+                state.send_modify(|state| *state += 1);
                 ended
             }
             Err(error) => Err(io::Error::other(error)),

@@ -22,7 +22,7 @@ use prometheus::IntCounter;
 use quorate_node::bus::Roads;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::Purses;
-use quorate_rate_limiter_core::ring::{Id, Notice, Ring, Seat, Succession};
+use quorate_rate_limiter_core::ring::{Deeds, Id, Notice, Ring, Seat, Succession};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::codec::LengthDelimitedCodec;
@@ -47,6 +47,7 @@ const JOINS_WITHIN: Duration = Duration::from_secs(5);
 pub struct Peers {
     ledger: Arc<Ledger>,
     seat: Mutex<Seat>,
+    deeds: Mutex<Deeds>,
     roads: Roads,
     lines: Mutex<BTreeMap<String, Line>>,
     /// What was lent to this member.
@@ -92,6 +93,7 @@ impl Peers {
             ledger,
             purses: Mutex::new(Purses::new(fastrand::u64(..))),
             gossip: Mutex::new(Gossip::new(id.clone())),
+            deeds: Mutex::new(Deeds::new(id.clone())),
             seat: Mutex::new(Seat::new(id)),
             roads,
             lines: Mutex::default(),
@@ -147,6 +149,7 @@ impl Peers {
                 true => Succession::returning(seat.id(), &ring),
                 false => Succession::new(seat.id(), &before, &ring),
             };
+            lock(&self.deeds).learn(&before, &ring, now);
             lock(&self.changes).push_back(change);
         }
         seat.learn(ring, asked, now);

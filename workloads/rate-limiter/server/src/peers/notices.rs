@@ -47,8 +47,9 @@ impl Peers {
                     tracing::warn!(%error, "counters of another member are lost");
                 }
             }
-            Notice::Follows(id, version) => {
+            Notice::Follows(id, version, vouched) => {
                 let mut seat = lock(&self.seat);
+                lock(&self.deeds).take(version, &vouched, self.now());
                 seat.hear(id, version);
                 if seat.ring().is_none_or(|ring| ring.version < version) {
                     self.must_read.notify_one();
@@ -69,7 +70,10 @@ impl Peers {
                 let until = self.now() + Duration::from_micros(LOAN_ENDS);
                 let is_owner = lock(&self.seat).decides_until(wanted.root, self.now(), until);
                 let members = self.most_members.load(Ordering::Relaxed);
-                let lent = is_owner.then(|| self.ledger.lend(number, &wanted, members));
+                let counter = (wanted.key, wanted.root);
+                let doubt = lock(&self.deeds).doubt(counter, &wanted.quota, self.now());
+                let lends = is_owner && doubt.is_none();
+                let lent = lends.then(|| self.ledger.lend(number, &wanted, members));
                 if let Some(lent) = lent.flatten() {
                     let key = wanted.key;
                     self.notify(from, &Notice::Lent { number, key, lent });

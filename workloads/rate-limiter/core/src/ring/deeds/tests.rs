@@ -1,0 +1,197 @@
+//! Members that see each ring at the same moment, and what they doubt then.
+
+use super::*;
+use crate::network::claim;
+use crate::ring::Command;
+use crate::{Algorithm, Counters, Purpose, Unit};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+struct World {
+    ring: Ring,
+    members: BTreeMap<String, Deeds>,
+    now: Duration,
+}
+
+/// What is on its way: to whom, and by which ring.
+type Sent = Vec<(String, u64, Vouched)>;
+
+impl World {
+    fn of_three() -> Self {
+        let mut world = Self::default();
+        for name in ["a", "b", "c"] {
+            // Nothing need arrive.
+            world.start(name);
+        }
+        world
+    }
+
+    fn change(&mut self, commands: Vec<Command>) -> Sent {
+        let (before, mut sent) = (self.ring.clone(), Sent::new());
+        assert!(commands.into_iter().all(|it| self.ring.apply(it)));
+        for deeds in self.members.values_mut() {
+            deeds.learn(&before, &self.ring, self.now);
+            let change = Succession::new(&deeds.id, &before, &self.ring);
+            let given = deeds.give(&change, self.now).into_iter();
+            sent.extend(given.map(|(heir, it)| (heir, self.ring.version, it)));
+        }
+        sent
+    }
+
+    fn start(&mut self, name: &str) -> Sent {
+        let id = Id {
+            name: name.into(),
+            incarnation: self.ring.version + 1,
+        };
+        self.members.insert(name.into(), Deeds::new(id.clone()));
+        let replaces = self.ring.members.get(name).copied();
+        self.change(vec![Command::Join { id, replaces }])
+    }
+
+    fn leave(&mut self, name: &str) -> Sent {
+        let sent = self.change(vec![Command::Leave(self.ring.id(name).unwrap())]);
+        self.members.remove(name);
+        sent
+    }
+
+    fn arrive(&mut self, sent: Sent) {
+        for (heir, version, vouched) in sent {
+            if let Some(deeds) = self.members.get_mut(&heir) {
+                deeds.take(version, &vouched, self.now);
+            }
+        }
+    }
+
+    fn restart(&mut self, name: &str) {
+        let sent = self.leave(name);
+        self.arrive(sent);
+        let sent = self.start(name);
+        self.arrive(sent);
+    }
+
+    fn own(&self, name: &str) -> Vec<u64> {
+        let roots = 0..100;
+        roots.filter(|it| self.ring.owns(name, *it)).collect()
+    }
+
+    fn doubted(&self, unit: Unit) -> Vec<u64> {
+        let quota = Quota::new(Algorithm::SlidingLog, 1, unit);
+        let doubts = |root: &u64| {
+            let deeds = &self.members[self.ring.owner(*root).unwrap()];
+            deeds.doubt((0, *root), &quota, self.now).is_some()
+        };
+        (0..100).filter(doubts).collect()
+    }
+
+    /// How many doubt the counters that all have.
+    fn doubt_everybodys(&self) -> usize {
+        let quota = Quota::new(Algorithm::SlidingLog, 1, Unit::Hour);
+        let doubts = |deeds: &&Deeds| deeds.doubt((1, 0), &quota, self.now).is_some();
+        self.members.values().filter(doubts).count()
+    }
+}
+
+#[test]
+fn nothing_is_lost_at_the_first_start_or_as_planned() {
+    let mut world = World::of_three();
+    for name in ["a", "b", "c", "a"] {
+        assert!(world.doubted(Unit::Hour).is_empty());
+        assert_eq!(world.doubt_everybodys(), 0);
+        world.restart(name);
+    }
+}
+
+#[test]
+fn what_died_with_one_is_doubted_for_one_window_by_whoever_has_it() {
+    let mut world = World::of_three();
+    let own = world.own("b");
+    let sent = world.start("b");
+    world.arrive(sent);
+    assert_eq!(world.doubted(Unit::Second), own);
+    assert_eq!(world.doubt_everybodys(), 0);
+    world.now += MINUTE;
+    world.restart("b");
+    world.restart("c");
+    assert_eq!(world.doubted(Unit::Minute), own);
+    world.now += LAPSE;
+    assert!(world.doubted(Unit::Minute).is_empty() && world.doubted(Unit::Day).is_empty());
+    assert_eq!(world.doubted(Unit::Hour), own);
+    world.now += 59 * MINUTE;
+    assert!(world.doubted(Unit::Hour).is_empty());
+}
+
+#[test]
+fn a_deed_that_comes_late_ends_the_doubt_unless_the_ring_has_changed_again() {
+    for changes in [false, true] {
+        let mut world = World::of_three();
+        let (own, late) = (world.own("b"), world.leave("b"));
+        assert_eq!(world.doubted(Unit::Hour), own);
+        if changes {
+            let sent = world.start("b");
+            world.arrive(sent);
+        }
+        world.arrive(late);
+        assert_eq!(world.doubted(Unit::Hour).is_empty(), !changes);
+    }
+}
+
+#[test]
+fn who_missed_a_ring_keeps_what_nobody_else_can_have_had() {
+    let mut world = World::of_three();
+    let kept = world.own("a");
+    let leave = |name| Command::Leave(world.ring.id(name).unwrap());
+    let sent = world.change(vec![leave("b"), leave("c")]);
+    world.arrive(sent);
+    assert_eq!(world.doubted(Unit::Hour).len(), 100 - kept.len());
+    let id = Id {
+        name: "d".into(),
+        incarnation: 9,
+    };
+    let (leave, replaces) = (Command::Leave(id.clone()), None);
+    world.change(vec![Command::Join { id, replaces }, leave]);
+    assert_eq!(world.doubted(Unit::Hour).len(), 100);
+}
+
+#[test]
+fn what_all_have_is_doubted_when_all_were_gone() {
+    let mut world = World::of_three();
+    world.members.clear();
+    for name in ["a", "b", "c"] {
+        let sent = world.start(name);
+        world.arrive(sent);
+    }
+    assert_eq!(world.doubt_everybodys(), 3);
+}
+
+#[test]
+fn in_doubt_the_rule_says_how_much_goes_on() {
+    let mut world = World::of_three();
+    let root = world.own("b")[0];
+    world.start("b");
+    for (on_partition, algorithm, limit, expected) in [
+        (OnPartition::Deny, Algorithm::SlidingLog, 10, [0, 0]),
+        (OnPartition::Allow, Algorithm::SlidingLog, 10, [10, 0]),
+        (OnPartition::Local, Algorithm::SlidingLog, 10, [4, 0]),
+        (OnPartition::Local, Algorithm::SlidingLog, 2, [2, 0]),
+        // It is refilled as fast as ever.
+        (OnPartition::Local, Algorithm::TokenBucket, 10, [4, 3]),
+    ] {
+        let claims = [Claim {
+            key: 4,
+            root,
+            on_partition,
+            ..claim(algorithm, limit, 60, 1)
+        }];
+        let mut counters = Counters::new(99);
+        let allowed = [1, 19].map(|seconds| {
+            let mut decide = || {
+                let (now, time) = (Duration::from_secs(seconds), seconds * 1_000_000);
+                let decide = |it: &[Claim]| counters.decide(it, Purpose::Decide, time);
+                world.members["b"].decide(&claims, 3, now, decide)
+            };
+            (0..20).filter(|_| decide().is_allowed).count()
+        });
+        assert_eq!(allowed, expected, "{on_partition:?}, {algorithm:?}");
+    }
+}
