@@ -222,7 +222,7 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
     let (_turn, folder) = (turn(), tempfile::tempdir()?);
     let limiter = Limiter::start(&folder, 1)?;
     let (up, mut spec) = (&limiter.up, strict());
-    for replicas in [5, 3] {
+    for replicas in [9, 6, 3] {
         spec["replicas"] = replicas.into();
         limiter.suffer(&format!("{replicas} members"), || {
             up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
@@ -265,5 +265,40 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
         Ok(true)
     })?;
     ensure!(share.iter().all(|it| *it == LIMIT / 3), "{share:?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes half a minute: make soak PART=processes"]
+fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
+    let (_turn, folder, mut spec) = (turn(), tempfile::tempdir()?, strict());
+    spec["replicas"] = 7.into();
+    let up = start(folder.path(), &spec)?;
+    let members = up.members()?;
+    let mut first = More::default();
+    first.use_up(&up)?;
+    ensure!(first.0.iter().flatten().all(|it| *it > 0), "{:?}", first.0);
+    nothing_is_in_doubt(&up)?;
+    let last = members.last().context("a member")?;
+    let decides = |asked: &Member| -> Result<bool> {
+        let said = sh(&format!(
+            r#"for user in $(seq 100); do curl -sS --data '{{"descriptor": {{"owned": "'$user'"}}}}' {}/api/v1/explain; done"#,
+            url(asked)
+        ))?;
+        ensure!(!said.contains(r#""onPartition":"Deny"}"#), "an owner is away");
+        Ok(said.contains(&last.name))
+    };
+    up.wait("the last one has counters", DEADLINE, || decides(&members[0]))?;
+    signal(last.pid, Signal::STOP)?;
+    let missed = up.wait("others have them", DEADLINE, || Ok(!decides(&members[5])?));
+    missed.and(signal(last.pid, Signal::CONT))?;
+    up.wait("it has them again", DEADLINE, || decides(&members[0]))?;
+    // Whoever leads is among the voters, and all of them are replaced.
+    spec["logging"] = json!({ "format": "Json" });
+    up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
+    wait_replaced(&up, &members)?;
+    let mut more = More::default();
+    more.use_up(&up)?;
+    ensure!(more.0.iter().flatten().all(|it| *it == 0), "{:?}", more.0);
     Ok(())
 }

@@ -48,10 +48,11 @@ use crate::{FEATURE_LEVEL, KIND, VERSION};
 const TICK: Duration = Duration::from_millis(100);
 /// One that has not been tidied for so long is wedged.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
-/// What the group's disk and connections take, and those of the other members.
-const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 256;
-/// How many connections the others may have open to this one: each has one, and one more while it is replaced.
-const MOST_PEERS: usize = 64;
+/// What the group's disk and connections take, and those from and to the other members.
+const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 192 + MOST_PEERS + MOST_MEMBERS;
+const MOST_MEMBERS: usize = 100;
+/// How many connections the others may have open to this one: each has one, one more while it is replaced, and one for petitions.
+const MOST_PEERS: usize = 3 * MOST_MEMBERS;
 /// How long a change of the group may take.
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
 /// When clients are served no more nobody waits for the group's answers, and it only hands its leadership over.
@@ -117,6 +118,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             groups: government.handle.status(),
             stop: stop.clone(),
         },
+        votes: peers::votes(&settings.name),
         peers: Arc::clone(peers),
     });
     let heartbeat = Heartbeat::default();
@@ -153,8 +155,10 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         tokio::spawn(peers::tell(Arc::clone(&peers), move || {
             book.page().has_gossip
         }));
-        let group = government.handle.group(GROUP);
-        tokio::spawn(peers::keep(peers, rulebook, group));
+        match peers::votes(&settings.name) {
+            true => tokio::spawn(peers::keep(peers, rulebook, government.handle.group(GROUP))),
+            false => tokio::spawn(peers::petition(peers, rulebook)),
+        };
     }
     let peers = cluster.as_ref().map(|(peers, _)| Arc::clone(peers));
     let opened = async {

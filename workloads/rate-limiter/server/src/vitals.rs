@@ -28,6 +28,8 @@ pub struct MemberVitals {
 pub struct Seated {
     /// As one who votes on whose a counter is.
     pub group: GroupVitals,
+    /// Whether it does: the group of any other stays empty.
+    pub votes: bool,
     /// As one who has some.
     pub peers: Arc<Peers>,
 }
@@ -59,8 +61,8 @@ impl MemberVitals {
 impl Vitals for MemberVitals {
     fn status(&self) -> MemberStatus {
         // The operator asks whom the group can count on, and the kubelet who has an answer for clients.
-        let votes = self.seated.iter().all(|it| it.group.readiness().is_ok());
-        let ready = votes && self.readiness().is_ok();
+        let is_counted_on = self.seated.iter().all(|it| it.of_group().is_ok());
+        let ready = is_counted_on && self.readiness().is_ok();
         let own = self.limiter.status();
         let mut status = match &self.seated {
             Some(seated) => seated.group.status(),
@@ -97,6 +99,13 @@ impl Vitals for MemberVitals {
 }
 
 impl Seated {
+    fn of_group(&self) -> Result<(), String> {
+        match self.votes {
+            true => self.group.readiness(),
+            false => Ok(()),
+        }
+    }
+
     fn readiness(&self) -> Result<(), String> {
         // Were those without a leader taken out of the Service, nobody would be left to answer as `onPartition` says.
         let is_leaderless = {
@@ -107,7 +116,7 @@ impl Seated {
         if is_leaderless && self.peers.has_begun() {
             return Ok(());
         }
-        self.group.readiness()?;
+        self.of_group()?;
         match self.peers.has_begun() {
             true => Ok(()),
             false => Err("the other members do not leave it its part of the limits yet".into()),

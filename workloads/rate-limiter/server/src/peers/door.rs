@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tokio_util::codec::Framed;
 use tokio_util::sync::CancellationToken;
 
-use super::{Peers, codec};
+use super::{Peers, codec, petition};
 
 /// Whoever connects says so soon what it belongs to.
 const GREETING: Duration = Duration::from_secs(5);
@@ -45,7 +45,12 @@ pub async fn answer(
         let Some(frame) = frame else {
             return Ok(());
         };
-        match Message::decode(&frame?).map_err(io::Error::other)? {
+        let frame = frame?;
+        if frame.first() == Some(&petition::KIND) {
+            frames.send(peers.answer_petition(&frame).await?).await?;
+            continue;
+        }
+        match Message::decode(&frame).map_err(io::Error::other)? {
             Message::Notice(notice) => peers.hear(notice),
             Message::Question(question) => {
                 let answer = Answer {

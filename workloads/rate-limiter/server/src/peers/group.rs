@@ -113,7 +113,8 @@ pub async fn start(
         archive,
         _data: data,
     };
-    let peers = Peers::new(id, roads, ledger, alone);
+    let mut peers = Peers::new(id, roads, ledger, alone);
+    peers.group = Some(government.handle.group(GROUP));
     peers.returns.store(returns, Ordering::Relaxed);
     Ok((peers, government))
 }

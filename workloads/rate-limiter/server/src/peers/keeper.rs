@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use quorate_group::{GroupAccess, GroupHandle};
 use quorate_group_core::{Reply, Request, Write};
 use quorate_rate_limiter_core::ring::{Command, Id, LAPSE, Machine, Ring, read_ring, read_rules};
@@ -13,17 +14,19 @@ use quorate_wire::{GroupStatus, Role};
 use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
 
-use super::{Peers, lock};
+use super::{Peers, lock, votes};
 use crate::rulebook::Rulebook;
 
 /// How often the ring is read.
-const RENEW: Duration = Duration::from_millis(300);
+pub(super) const RENEW: Duration = Duration::from_millis(300);
 /// And after a read that failed: another leader may be there, and leases run out.
-const RETRY: Duration = Duration::from_millis(50);
+pub(super) const RETRY: Duration = Duration::from_millis(50);
 /// After a change that this member proposed, which is to be seen.
 const AT_ONCE: Duration = Duration::from_millis(5);
 /// A member that is to stop and cannot read the ring for so long waits for no other one.
 const GIVEN_UP: Duration = Duration::from_secs(1);
+/// A member without a vote that has not asked for so long is not there.
+const SILENT: Duration = Duration::from_millis(700);
 /// Whoever is back sooner keeps what is its own.
 const AWAY: Duration = Duration::from_secs(3);
 
@@ -41,38 +44,25 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
             peers.count_members(status.configuration.members.len());
         }
         let asked = peers.now();
-        let read = timeout(RENEW, group.request(Request::Read)).await;
-        let ring = match read {
-            // A disk that stands still holds up nobody's requests.
-            Ok(Reply::Ready) => block_in_place(|| latest(&group, &rulebook)),
-            _ => None,
-        };
         let mut rest = RETRY;
-        if let Some((ring, rules)) = ring {
+        if let Some((ring, rules)) = read(&group).await {
+            let rules = rules.as_ref().map(|(version, text)| (*version, &text[..]));
+            let rules = block_in_place(|| news(&rulebook, rules));
             (rest, last_read) = (RENEW, asked);
             peers.learn(ring.clone(), Some(asked));
             let own = peers.wants(&ring);
             let status = group.status();
             let out = status.as_ref().filter(|_| peers.is_at_rest());
             let out = out.and_then(|status| taken_out(&ring, status));
-            let gone = status.map(|status| gone(&ring, &status, &mut missing, peers.now()));
+            let heard = lock(&peers.heard).clone();
+            let gone = status.map(|it| gone(&ring, (&it, &heard), &mut missing, peers.now()));
             let gone = gone.into_iter().flatten();
             for command in own.into_iter().chain(rules).chain(gone).chain(out) {
-                let write = Write {
-                    session: None,
-                    command: Machine::encode(&command),
-                };
-                // What becomes of it is seen in the ring.
-                let _ = timeout(RENEW, group.request(Request::Write(write))).await;
+                propose(&group, &command).await;
                 rest = AT_ONCE;
             }
-        } else if peers.leaves.is_cancelled()
-            && last_read + GIVEN_UP < peers.now()
-            && peers.has_followed()
-            && !peers.may_be_next()
-        {
-            // The others are gone too, or this member is none of the group any more.
-            peers.has_left.cancel();
+        } else {
+            peers.give_up(last_read);
         }
         tokio::select! {
             () = sleep(rest) => {}
@@ -81,28 +71,48 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
     }
 }
 
-/// The ring; and the rules that the others should have, where these are not theirs yet.
-fn latest(group: &GroupHandle, rulebook: &Rulebook) -> Option<(Ring, Option<Command>)> {
-    let view = group.view().ok()??;
-    let rules = read_rules(&*view, group.id()).map(|rules| {
-        let rules = rules.as_ref().map(|(version, text)| (*version, &text[..]));
-        rulebook.agree(rules).map(|set| Command::Rules {
-            version: set.version,
-            text: serde_json::to_string(&set).unwrap_or_default(),
-        })
-    });
-    match rules.and_then(|rules| Ok((read_ring(&*view, group.id())?, rules))) {
-        Ok(found) => Some(found),
-        Err(error) => {
-            group.damaged(error.to_string());
-            None
-        }
-    }
+/// The ring and the rules, as they are now.
+pub(super) async fn read(group: &GroupHandle) -> Option<(Ring, Option<(u64, Bytes)>)> {
+    let Ok(Reply::Ready) = timeout(RENEW, group.request(Request::Read)).await else {
+        return None;
+    };
+    // A disk that stands still holds up nobody's requests.
+    block_in_place(|| {
+        let view = group.view().ok()??;
+        let ring = read_ring(&*view, group.id());
+        let both = ring.and_then(|ring| Ok((ring, read_rules(&*view, group.id())?)));
+        both.map_err(|error| group.damaged(error.to_string())).ok()
+    })
+}
+
+/// What becomes of it is seen in the ring.
+pub(super) async fn propose(group: &GroupHandle, command: &Command) {
+    let write = Write {
+        session: None,
+        command: Machine::encode(command),
+    };
+    let _ = timeout(RENEW, group.request(Request::Write(write))).await;
+}
+
+/// Takes in the rules of the group; and those that the others should have, where these are not theirs yet.
+pub(super) fn news(rulebook: &Rulebook, agreed: Option<(u64, &[u8])>) -> Option<Command> {
+    rulebook.agree(agreed).map(|set| Command::Rules {
+        version: set.version,
+        text: serde_json::to_string(&set).unwrap_or_default(),
+    })
 }
 
 impl Peers {
+    /// A member that is to stop and has not read the ring since then: the others are gone too, or it is none of the group any more.
+    pub(super) fn give_up(&self, last_read: Duration) {
+        let is_late = self.leaves.is_cancelled() && last_read + GIVEN_UP < self.now();
+        if is_late && self.has_followed() && !self.may_be_next() {
+            self.has_left.cancel();
+        }
+    }
+
     /// Whether what was handed over at the last change has arrived: it would be lost with one who leaves before.
-    fn is_at_rest(&self) -> bool {
+    pub(super) fn is_at_rest(&self) -> bool {
         let (seat, now) = (lock(&self.seat), self.now());
         seat.is_settled(now) && !seat.changed_within(now, RETRY)
     }
@@ -120,7 +130,7 @@ impl Peers {
     }
 
     /// What this member would change of the ring: it takes part until it is told to stop.
-    fn wants(&self, ring: &Ring) -> Option<Command> {
+    pub(super) fn wants(&self, ring: &Ring) -> Option<Command> {
         let id = self.id();
         if self.leaves.is_cancelled() {
             let is_last = ring.members.keys().all(|name| *name == id.name);
@@ -143,19 +153,25 @@ impl Peers {
 /// One who is none of the group any more, as its leader knows. His pod is about to end: he hands over now or never.
 fn taken_out(ring: &Ring, group: &GroupStatus) -> Option<Command> {
     let members = &group.configuration.members;
-    let is_out = |id: &Id| members.iter().all(|it| it.name != id.name);
+    let is_out = |id: &Id| votes(&id.name) && members.iter().all(|it| it.name != id.name);
     let out = ring.ids().find(is_out);
     out.filter(|_| group.role == Role::Leader)
         .map(Command::Leave)
 }
 
 /// Those who have been away for too long; only the leader knows of any.
-fn gone(ring: &Ring, group: &GroupStatus, missing: &mut Missing, now: Duration) -> Vec<Command> {
-    let is_there = |name: &str| {
+fn gone(
+    ring: &Ring,
+    (group, heard): (&GroupStatus, &BTreeMap<Id, Duration>),
+    missing: &mut Missing,
+    now: Duration,
+) -> Vec<Command> {
+    let is_there = |id: &Id| {
         let mut members = group.configuration.members.iter();
-        members.any(|member| member.name == name && member.caught_up != Some(false))
+        members.any(|member| member.name == id.name && member.caught_up != Some(false))
+            || heard.get(id).is_some_and(|then| now < *then + SILENT)
     };
-    let away = ring.ids().filter(|id| !is_there(&id.name));
+    let away = ring.ids().filter(|id| !is_there(id));
     let away = away.filter(|_| group.role == Role::Leader);
     *missing = away
         .map(|id| {
@@ -211,23 +227,35 @@ mod tests {
             },
         };
         let mut missing = Missing::new();
-        let second = Duration::from_secs(1);
-        assert_eq!(gone(&ring, &group, &mut missing, second), []);
+        let (second, mut heard) = (Duration::from_secs(1), BTreeMap::new());
+        assert_eq!(gone(&ring, (&group, &heard), &mut missing, second), []);
         // One is back in time.
         group.configuration.members[1].caught_up = Some(true);
-        assert_eq!(gone(&ring, &group, &mut missing, second * 2), []);
+        assert_eq!(gone(&ring, (&group, &heard), &mut missing, second * 2), []);
         group.configuration.members[1].caught_up = Some(false);
         let id = Id {
             name: "a-2".into(),
             incarnation: 3,
         };
-        let left = gone(&ring, &group, &mut missing, second + AWAY);
+        let left = gone(&ring, (&group, &heard), &mut missing, second + AWAY);
         assert_eq!(left, [Command::Leave(id)]);
         // Who is none of the group any more is not waited for.
         assert_eq!(taken_out(&ring, &group), None);
         group.configuration.members.pop();
         assert_eq!(taken_out(&ring, &group).as_slice(), left);
+        // One without a vote is there as long as he asks.
+        let ring = Ring {
+            version: 1,
+            members: [("a-5".to_owned(), 1)].into(),
+        };
+        let id = ring.id("a-5").unwrap();
+        assert_eq!(taken_out(&ring, &group), None);
+        heard.insert(id.clone(), second * 10);
+        for (seconds, left) in [(10, vec![]), (13, vec![]), (16, vec![Command::Leave(id)])] {
+            let now = second * seconds;
+            assert_eq!(gone(&ring, (&group, &heard), &mut missing, now), left);
+        }
         group.role = Role::Follower;
-        assert_eq!(gone(&ring, &group, &mut missing, second * 60), []);
+        assert_eq!(gone(&ring, (&group, &heard), &mut missing, second * 60), []);
     }
 }

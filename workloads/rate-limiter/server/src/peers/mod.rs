@@ -10,6 +10,7 @@ mod handover;
 mod keeper;
 mod line;
 mod notices;
+mod petition;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prometheus::IntCounter;
+use quorate_group::GroupHandle;
 use quorate_node::bus::Roads;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::Purses;
@@ -34,6 +36,7 @@ pub use group::{GROUP, Government, start};
 pub use handover::hand_over;
 pub use keeper::keep;
 pub use notices::tell;
+pub use petition::{petition, votes};
 
 use crate::ledger::{Ledger, uptime};
 use line::Line;
@@ -71,6 +74,10 @@ pub struct Peers {
     most_members: AtomicU32,
     /// Whether it begins with counters of an earlier process, of which some may be others' by now.
     returns: AtomicBool,
+    /// What it reads and proposes by for those without a vote; when it heard them last; and who changes the ring now.
+    group: Option<GroupHandle>,
+    heard: Mutex<BTreeMap<Id, Duration>>,
+    turn: tokio::sync::Mutex<()>,
     alone: IntCounter,
 }
 
@@ -106,6 +113,9 @@ impl Peers {
             has_begun: AtomicBool::new(false),
             most_members: AtomicU32::new(0),
             returns: AtomicBool::new(false),
+            group: None,
+            heard: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
             alone,
         }
     }

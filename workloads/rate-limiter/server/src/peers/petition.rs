@@ -1,0 +1,151 @@
+//! Members beyond the first five have no vote. They have the group's leader read the ring for them, and propose their changes: a
+//! read that began after they asked gives them the same right to decide as one of their own. So he knows that they are there, too.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{SinkExt, StreamExt};
+use quorate_group::GroupAccess;
+use quorate_node::conn::Conn;
+use quorate_rate_limiter_core::ring::{Command, Id, Ring};
+use quorate_wire::Role;
+use quorate_wire::rate_limiter::VOTERS;
+use serde::{Deserialize, Serialize};
+use tokio::task::block_in_place;
+use tokio::time::timeout;
+use tokio_util::codec::{Framed, LengthDelimitedCodec};
+
+use super::keeper::{RENEW, RETRY, news, propose, read};
+use super::{Peers, codec, lock};
+use crate::rulebook::Rulebook;
+
+/// The first byte of a petition, which is JSON; no other message begins so.
+pub(super) const KIND: u8 = b'{';
+/// A voter that takes longer is passed over, in time to ask others before the lease is over.
+const PATIENCE: Duration = Duration::from_millis(500);
+
+#[derive(Serialize, Deserialize)]
+struct Petition {
+    from: Id,
+    /// The version of the group's rules that it has.
+    rules: Option<u64>,
+    wishes: Vec<Command>,
+}
+
+/// What a voter has read.
+#[derive(Serialize, Deserialize)]
+struct Shown {
+    ring: Ring,
+    /// Where they are others than the petitioner's.
+    rules: Option<(u64, String)>,
+    leads: bool,
+}
+
+/// What the names of a pool's members begin with, and this one's number.
+fn numbered(name: &str) -> Option<(&str, usize)> {
+    let (pool, number) = name.rsplit_once('-')?;
+    Some((pool, number.parse().ok()?))
+}
+
+/// Whether the member of this name is one of the group, or is to be.
+pub fn votes(name: &str) -> bool {
+    numbered(name).is_none_or(|(_, number)| number < VOTERS.into())
+}
+
+/// Keeps the ring of a member without a vote, for ever.
+pub async fn petition(peers: Arc<Peers>, rulebook: Arc<Rulebook>) {
+    let from = peers.id();
+    let (pool, number) = numbered(&from.name).unwrap_or_default();
+    // So many there are at least, also where no ring can be read.
+    peers.count_members(number + 1);
+    let (mut voter, mut frames, mut last_read) = (0, None, peers.now());
+    let (mut agreed, mut wishes) = (None::<(u64, String)>, Vec::new());
+    loop {
+        let petition = Petition {
+            from: from.clone(),
+            rules: agreed.as_ref().map(|(version, _)| *version),
+            wishes: std::mem::take(&mut wishes),
+        };
+        let (asked, name) = (peers.now(), format!("{pool}-{voter}"));
+        let shown = timeout(PATIENCE, peers.put(&petition, &name, &mut frames)).await;
+        let mut is_heard = false;
+        if let Ok(Ok(Some(shown))) = shown {
+            (is_heard, last_read, agreed) = (shown.leads, asked, shown.rules.or(agreed));
+            let rules = agreed.as_ref().map(|(it, text)| (*it, text.as_bytes()));
+            wishes.extend(block_in_place(|| news(&rulebook, rules)));
+            peers.learn(shown.ring.clone(), Some(asked));
+            wishes.extend(peers.wants(&shown.ring));
+        } else {
+            peers.give_up(last_read);
+        }
+        if !is_heard {
+            (voter, frames) = ((voter + 1) % VOTERS, None);
+        }
+        let rest = match is_heard && wishes.is_empty() {
+            true => RENEW,
+            false => RETRY,
+        };
+        let _ = timeout(rest, peers.must_read.notified()).await;
+    }
+}
+
+impl Peers {
+    /// Over a connection of its own: no question waits behind it.
+    async fn put(
+        &self,
+        petition: &Petition,
+        voter: &str,
+        frames: &mut Option<Framed<Conn, LengthDelimitedCodec>>,
+    ) -> io::Result<Option<Shown>> {
+        let roads = &self.roads;
+        let frames = match frames {
+            Some(frames) => frames,
+            None => {
+                let address = format!("{voter}{}:{}", roads.domain, roads.port);
+                let conn = roads.dialler.dial(&address).await;
+                let frames = frames.insert(Framed::new(conn.map_err(io::Error::other)?, codec()));
+                frames.feed(roads.cluster.as_bytes()).await?;
+                frames
+            }
+        };
+        frames.send(&serde_json::to_vec(petition)?[..]).await?;
+        let frame = frames.next().await.ok_or(io::ErrorKind::UnexpectedEof)??;
+        Ok(serde_json::from_slice(&frame)?)
+    }
+
+    /// What a voter answers to one.
+    pub(super) async fn answer_petition(&self, frame: &[u8]) -> io::Result<Bytes> {
+        let shown = self.show(serde_json::from_slice(frame)?).await;
+        Ok(serde_json::to_vec(&shown)?.into())
+    }
+
+    async fn show(&self, petition: Petition) -> Option<Shown> {
+        let group = self.group.as_ref()?;
+        let leads = group.status().is_some_and(|it| it.role == Role::Leader);
+        // Many come and go at the same moment. What is handed to one who is leaving too would be lost, so they take turns.
+        let mut turn = None;
+        for wish in petition.wishes.iter().filter(|_| leads) {
+            if !matches!(wish, Command::Rules { .. }) {
+                turn = self.turn.try_lock().ok().filter(|_| self.is_at_rest());
+                if turn.is_none() {
+                    continue;
+                }
+            }
+            propose(group, wish).await;
+        }
+        let asked = self.now();
+        let (ring, rules) = read(group).await?;
+        self.learn(ring.clone(), Some(asked));
+        drop(turn);
+        if ring.has(&petition.from) {
+            let mut heard = lock(&self.heard);
+            heard.retain(|id, _| ring.has(id));
+            heard.insert(petition.from, self.now());
+        }
+        let rules = rules.filter(|(version, _)| Some(*version) != petition.rules);
+        let rules = rules.map(|(version, text)| (version, String::from_utf8_lossy(&text).into()));
+        Some(Shown { ring, rules, leads })
+    }
+}
