@@ -276,6 +276,21 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "kinds",
+        about: "a Cache, a RateLimiter and a CommitLog on Kubernetes: a missing image, an upgrade, more members and fewer",
+        steps: &[
+            BINARIES,
+            Cargo(
+                KUBERNETES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "residents_are_upgraded_and_scaled_under_their_clients",
+                ],
+            ),
+        ],
+    },
+    Part {
         name: "many",
         about: "200 resources",
         steps: &[

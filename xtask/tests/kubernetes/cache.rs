@@ -5,13 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_world::cache::Clients;
-use quorate_world::condition;
 use serde_json::json;
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, run, wait};
 use crate::resident::{Resident, Ways};
 use crate::resource::Resource;
-use crate::tenants::Tenant;
 
 /// Where its resources live.
 pub const NAMESPACE: &str = "cache";
@@ -34,10 +32,8 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     a_pod_hears(&demo.cluster, "reader", &set, "OK\n")?;
     let ways = Ways {
         program: "quorate-cache",
-        suffer: |demo| {
-            a_missing_image_stops_at_one_and_an_upgrade_heals(demo)?;
-            one_by_itself_forgets_scales_and_goes(&demo.resource.cluster)
-        },
+        sizes: [(2, 6), (1, 3)],
+        suffer: |demo| one_by_itself_forgets_scales_and_goes(&demo.resource.cluster),
         delete: Resource::delete,
     };
     let clients = Clients {
@@ -46,39 +42,6 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         nameserver: Some(NAMESERVER.into()),
     };
     Resident::begin(demo, ways, clients)
-}
-
-/// Under its clients: every member begins empty once, and the keys stay.
-fn a_missing_image_stops_at_one_and_an_upgrade_heals(demo: &Resident) -> Result<()> {
-    let resource = &demo.resource;
-    let old = resource.members()?;
-    let replaced = || -> Result<usize> {
-        let now = resource.members()?;
-        Ok(now
-            .iter()
-            .filter(|(name, pod)| old[*name].uid != pod.uid)
-            .count())
-    };
-    let mut inject = || {
-        resource.patch(&json!({ "image": "quorate.local/missing:1" }))?;
-        wait("the upgrade has stopped", || {
-            let now = resource.resource()?;
-            let degraded = condition(&now, "Degraded");
-            ensure!(
-                matches!(degraded, Some(("True", "UpgradeStopped", _))),
-                "{degraded:?}"
-            );
-            Ok(Some(()))
-        })?;
-        ensure!(replaced()? == 1);
-        resource.patch(&json!({ "image": null, "eviction": "Sieve" }))?;
-        wait("all pods are new", || {
-            Ok((replaced()? == old.len()).then_some(()))
-        })?;
-        resource.wait_ready()
-    };
-    demo.window("a missing image, then an upgrade", &mut inject)
-        .map(drop)
 }
 
 /// The example as it is, used by Redis' own client from outside.

@@ -31,6 +31,7 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     a_pod_writes(&demo.cluster)?;
     let ways = Ways {
         program: "quorate-commit-log",
+        sizes: [(4, 4), (3, 3)],
         suffer: a_broker_is_deleted,
         delete: |demo| deleted_with_its_data(&demo.cluster, demo.kind, demo.name),
     };

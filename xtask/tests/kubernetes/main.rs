@@ -20,6 +20,7 @@ mod images;
 mod install;
 mod interrupted;
 mod judged;
+mod kinds;
 mod machine;
 mod many;
 mod mistakes;

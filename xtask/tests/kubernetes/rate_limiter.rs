@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_world::rate_limiter::{Questions, spec};
+use quorate_world::rate_limiter::{Questions, owners, spec};
 use serde_json::json;
 
 use crate::cache::{NAMESPACE, a_pod_hears};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, skipped, wait};
 use crate::demo::curl;
 use crate::resident::{Resident, Ways};
 use crate::resource::Resource;
@@ -30,6 +30,8 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     a_pod_hears(&demo.cluster, "asker", &throttle, "0\n1\n0\n-1\n3600\n")?;
     let ways = Ways {
         program: "quorate-rate-limiter",
+        // The sixth has no vote.
+        sizes: [(6, 6), (3, 3)],
         suffer: |demo| one_by_itself_scales_where_that_is_asked_for(&demo.resource.cluster),
         delete: Resource::delete,
     };
@@ -39,6 +41,20 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         faults: FAULTS,
     };
     Resident::begin(demo, ways, questions)
+}
+
+/// After members came and went as planned.
+pub fn nothing_is_in_doubt(demo: &Resident) -> Result<()> {
+    if skipped("pods are asked by their addresses") {
+        return Ok(());
+    }
+    wait("nothing that was counted is lost", || {
+        for endpoint in demo.resource.served_by(3)? {
+            let owners = owners("user", &endpoint)?;
+            ensure!(owners.iter().all(|it| !it.is_in_doubt), "{owners:?}");
+        }
+        Ok(Some(()))
+    })
 }
 
 /// The example as it is, asked from outside.

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_plan::INCARNATION;
-use quorate_world::{Load, Workload};
-use serde_json::Value;
+use quorate_world::{Load, Workload, condition};
+use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, skipped};
+use crate::cluster::{Cluster, skipped, wait};
 use crate::install::Tier;
 use crate::pods::Member;
 use crate::resource::Resource;
@@ -19,6 +19,8 @@ use crate::tenants::{Inject, Tenant};
 pub struct Ways {
     /// What its containers run.
     pub program: &'static str,
+    /// What it is scaled to, out and in again, and how many pods it has then.
+    pub sizes: [(u32, usize); 2],
     /// The faults that are its own.
     pub suffer: fn(&Resident) -> Result<()>,
     /// Deletes it.
@@ -48,6 +50,60 @@ impl Resident {
             load,
         })
     }
+
+    /// Every member is restarted once, under its clients.
+    pub fn a_missing_image_stops_at_one_and_an_upgrade_heals(&self) -> Result<()> {
+        let (resource, kind) = (&self.resource, self.resource.kind);
+        let old = resource.members()?;
+        let left = || -> Result<usize> {
+            let now = resource.members()?;
+            let is_new = |it: &Member| now.get(&it.pod).is_some_and(|now| now.uid != it.uid);
+            Ok(old.values().filter(|it| !is_new(it)).count())
+        };
+        let mut inject = || {
+            resource.patch(&json!({ "image": "quorate.local/missing:1" }))?;
+            wait(&format!("{kind}: the upgrade has stopped"), || {
+                let now = resource.resource()?;
+                let degraded = condition(&now, "Degraded");
+                ensure!(
+                    matches!(degraded, Some(("True", "UpgradeStopped", _))),
+                    "{degraded:?}"
+                );
+                Ok(Some(()))
+            })?;
+            let spared = left()?;
+            ensure!(spared + 1 == old.len(), "{spared} pods were spared");
+            resource.patch(&json!({ "image": null, "logging": { "format": "Json" } }))?;
+            one_by_one(&format!("{kind}: another pod is new"), left)?;
+            resource.wait_ready()
+        };
+        self.window("a missing image, then an upgrade", &mut inject)
+            .map(drop)
+    }
+
+    /// Under its clients too.
+    pub fn it_scales_out_and_in(&self) -> Result<()> {
+        let (resource, kind) = (&self.resource, self.resource.kind);
+        for (size, pods) in self.ways.sizes {
+            self.window(&format!("scaled to {size}"), &mut || {
+                resource.scale(size)?;
+                one_by_one(&format!("{kind}: nearer to {pods} pods"), || {
+                    Ok(resource.members()?.len().abs_diff(pods))
+                })?;
+                resource.served_by(pods).map(drop)
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Until none is left. The deadline is against hangs, so each has it anew.
+fn one_by_one(what: &str, left: impl Fn() -> Result<usize>) -> Result<()> {
+    let mut before = left()?;
+    while before > 0 {
+        before = wait(what, || Ok(Some(left()?).filter(|now| *now < before)))?;
+    }
+    Ok(())
 }
 
 impl Tenant for Resident {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::rate_limiter::{LIMIT, Questions, add, allowed, allowed_by, spec};
+use quorate_world::rate_limiter::{LIMIT, Questions, add, allowed, allowed_by, owners, spec};
 use quorate_world::{Crash, Cut, Expect, Fault, Forgetful, Load, Member, Up, condition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -137,14 +137,15 @@ fn is_ready(member: &Member) -> bool {
     sh(&format!("curl -fsS http://{}:7073/readyz", member.address)).is_ok()
 }
 
-/// Who refuses everybody keeps every bound.
 fn nothing_is_in_doubt(up: &Up) -> Result<()> {
-    for member in up.members()? {
-        let metrics = sh(&format!("curl -sS http://{}:7073/metrics", member.address))?;
-        let is_whole = metrics.contains("\nquorate_rate_limiter_in_doubt_total 0\n");
-        ensure!(is_whole, "{} has lost counters", member.name);
-    }
-    Ok(())
+    up.wait("nothing that was counted is lost", DEADLINE, || {
+        let last = up.members()?.pop().context("a member")?;
+        for (key, ..) in RULES {
+            let owners = owners(key, &url(&last))?;
+            ensure!(owners.iter().all(|it| !it.is_in_doubt), "{key}: {owners:?}");
+        }
+        Ok(true)
+    })
 }
 
 fn volume(member: &Member) -> PathBuf {
@@ -281,12 +282,10 @@ fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
     nothing_is_in_doubt(&up)?;
     let last = members.last().context("a member")?;
     let decides = |asked: &Member| -> Result<bool> {
-        let said = sh(&format!(
-            r#"for user in $(seq 100); do curl -sS --data '{{"descriptor": {{"owned": "'$user'"}}}}' {}/api/v1/explain; done"#,
-            url(asked)
-        ))?;
-        ensure!(!said.contains(r#""onPartition":"Deny"}"#), "an owner is away");
-        Ok(said.contains(&last.name))
+        // Of 120 users it has none once in a hundred million times.
+        let keys = ["owned", "lent", "daily"].map(|key| owners(key, &url(asked)));
+        let owners = keys.into_iter().collect::<Result<Vec<_>>>()?;
+        Ok(owners.iter().flatten().any(|it| it.name == last.name))
     };
     up.wait("the last one has counters", DEADLINE, || decides(&members[0]))?;
     signal(last.pid, Signal::STOP)?;

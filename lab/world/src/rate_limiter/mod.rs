@@ -50,14 +50,8 @@ pub fn allowed_by(key: &str, endpoints: &[String], requests: usize) -> Result<Ve
             let user = format!("user-{}", at % USERS);
             json!({ "descriptor": { key: user } })
         });
-        let checks = json!({ "checks": checks.collect::<Vec<_>>() }).to_string();
-        let output = Command::new("curl")
-            .args(["-sS", "--max-time", "5", "--data", &checks])
-            .arg(format!("{endpoint}/api/v1/check:batch"))
-            .output()?;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{endpoint}: {said}");
-        let answer: Value = serde_json::from_slice(&output.stdout)?;
+        let checks = json!({ "checks": checks.collect::<Vec<_>>() });
+        let answer = post(endpoint, "check:batch", &checks)?;
         let results = answer["results"].as_array();
         let results = results.with_context(|| answer.to_string())?;
         for (at, result) in results.iter().enumerate() {
@@ -65,6 +59,41 @@ pub fn allowed_by(key: &str, endpoints: &[String], requests: usize) -> Result<Ve
         }
     }
     Ok(allowed)
+}
+
+fn post(endpoint: &str, path: &str, body: &Value) -> Result<Value> {
+    let output = Command::new("curl")
+        .args(["-sS", "--max-time", "5", "--data", &body.to_string()])
+        .arg(format!("{endpoint}/api/v1/{path}"))
+        .output()?;
+    let said = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{endpoint}: {said}");
+    Ok(serde_json::from_slice(&output.stdout)?)
+}
+
+/// Who decides on each user's counter, where this key has his name.
+///
+/// # Errors
+/// When the member does not answer in time, or an owner does not.
+pub fn owners(key: &str, endpoint: &str) -> Result<Vec<Owner>> {
+    let owner = |user| {
+        let check = json!({ "descriptor": { key: format!("user-{user}") } });
+        let said = &post(endpoint, "explain", &check)?["rules"][0];
+        let is_in_doubt = !said["inDoubtMs"].is_null();
+        ensure!(is_in_doubt || said["onPartition"].is_null(), "{said}");
+        let name = said["decidedBy"].as_str().context("a member")?.to_owned();
+        Ok(Owner { name, is_in_doubt })
+    };
+    (0..USERS).map(owner).collect()
+}
+
+/// Who decides on a counter.
+#[derive(Debug)]
+pub struct Owner {
+    /// The member.
+    pub name: String,
+    /// Whether it lacks something that was counted. Who refuses everybody for that keeps every bound.
+    pub is_in_doubt: bool,
 }
 
 /// Adds what was let through, user by user.
