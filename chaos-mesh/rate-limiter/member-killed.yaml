@@ -1,4 +1,4 @@
-# One member is killed: others keep their limits, and what it had counted is forgotten.
+# One member is killed: others keep their limits, and go by onPartition for one window where it had counted.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:
