@@ -49,6 +49,25 @@ spec:
           spec:
             description: Says whether requests may go on.
             properties:
+              auth:
+                description: |-
+                  A password that clients must give: by `AUTH` as a Redis, and as `Authorization: Bearer` by HTTP and gRPC. Without one
+                  anybody who reaches a member may use limits up, and give them back.
+                nullable: true
+                properties:
+                  secretName:
+                    description: A Secret with the key `password`.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - secretName
+                type: object
+                x-kubernetes-validations:
+                - message: >-
+                    auth.secretName must be the name of a Secret in the same namespace, with the
+                    key password
+                  rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
               image:
                 description: >-
                   The image of the members; the operator's own when absent. Name one to decide
@@ -260,7 +279,9 @@ spec:
                   rule: "!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))"
               replicas:
                 default: 1
-                description: How many members there are. Only in mode `Cluster` restarts forget nothing.
+                description: |-
+                  How many members there are. Only in mode `Cluster` restarts forget nothing; there the first five vote on whose a counter
+                  is.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -394,6 +415,34 @@ spec:
                         type: string
                       maxItems: 8
                       type: array
+                    byNetwork:
+                      description: One of these keys has addresses, and those of one network are counted together.
+                      nullable: true
+                      properties:
+                        ipv4:
+                          default: 24
+                          description: >-
+                            The length of the prefix, of an address of IPv4; with 32 each is counted by
+                            itself.
+                          format: int32
+                          maximum: 32.0
+                          minimum: 0.0
+                          type: integer
+                        ipv6:
+                          default: 64
+                          description: The same, of IPv6.
+                          format: int32
+                          maximum: 128.0
+                          minimum: 0.0
+                          type: integer
+                        key:
+                          description: Which key of `by`, as `remote_address`.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - key
+                      type: object
                     domain:
                       description: >-
                         The only domain in which it holds. Without one it holds in all, and counts them
@@ -431,9 +480,9 @@ spec:
                       type: string
                     onPartition:
                       default: Local
-                      description: >-
-                        What is said, in mode `Cluster`, while the member that keeps the limit cannot
-                        be asked.
+                      description: |-
+                        What is said, in mode `Cluster`, while the member that keeps the limit cannot be asked; and for one window after what
+                        it had counted was lost.
                       enum:
                       - Local
                       - Deny
@@ -703,8 +752,8 @@ spec:
             x-kubernetes-validations:
             - message: "replicas must be 1 in mode Standalone: members do not share what they count, and two would let twice the limit through. With mode Cluster they do; with PerMember that is what you ask for"
               rule: self.mode != 'Standalone' || self.replicas <= 1
-            - message: "replicas must be 1, 3, 5 or 7 in mode Cluster: a majority decides whose a counter is"
-              rule: self.mode != 'Cluster' || self.replicas in [1, 3, 5, 7]
+            - message: "replicas must be 1, or 3 and more in mode Cluster: a majority decides whose a counter is, and of two none could be away"
+              rule: self.mode != 'Cluster' || self.replicas != 2
             - message: "mode Cluster cannot be taken on or given up by a living rate limiter: make a new one, nothing but counters is lost"
               rule: (self.mode == 'Cluster') == (oldSelf.mode == 'Cluster')
             - message: "tls cannot be switched on or off on a living rate limiter in mode Cluster: make a new one (tls.secretName may change)"

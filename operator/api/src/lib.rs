@@ -16,8 +16,8 @@ pub mod rate_limiter;
 pub mod rules;
 
 pub use cache::{
-    Acknowledge, Cache, CacheLimits, CacheMember, CacheMode, CacheSpec, CacheStatus,
-    Eviction, Replication,
+    Acknowledge, Cache, CacheLimits, CacheMember, CacheMode, CacheSpec, CacheStatus, Eviction,
+    Replication,
 };
 pub use commit_log::{
     CommitLog, CommitLogBroker, CommitLogLimits, CommitLogSpec, CommitLogStatus, CommitLogTopics,
@@ -25,9 +25,9 @@ pub use commit_log::{
 pub use common::*;
 pub use raft_cluster::*;
 pub use rate_limiter::{
-    RateLimitAlgorithm, RateLimitCondition, RateLimitMode, RateLimitNetwork, RateLimitOnPartition, RateLimitRule,
-    RateLimitSharing, RateLimitUnit, RateLimiter, RateLimiterLimits, RateLimiterMember,
-    RateLimiterMode, RateLimiterSpec, RateLimiterStatus,
+    RateLimitAlgorithm, RateLimitCondition, RateLimitMode, RateLimitNetwork, RateLimitOnPartition,
+    RateLimitRule, RateLimitSharing, RateLimitUnit, RateLimiter, RateLimiterLimits,
+    RateLimiterMember, RateLimiterMode, RateLimiterSpec, RateLimiterStatus,
 };
 
 /// The API group of every kind.

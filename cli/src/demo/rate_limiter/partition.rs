@@ -118,7 +118,10 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         .await?;
     let after = allowed(&members[0], &users("Deny"), 1).await?;
     claims.push(Claim::new(
-        after.iter().zip(both).all(|(after, both)| after + both <= LIMIT),
+        after
+            .iter()
+            .zip(both)
+            .all(|(after, both)| after + both <= LIMIT),
         "who is back goes by what the others counted, and refuses who has had his limit",
     ));
     Ok(claims)

@@ -58,11 +58,7 @@ impl Limiter {
     }
 
     /// One fault: `inject` returns when it is over.
-    fn suffer(
-        &self,
-        fault: &str,
-        inject: impl FnOnce() -> Result<()> + Send,
-    ) -> Result<()> {
+    fn suffer(&self, fault: &str, inject: impl FnOnce() -> Result<()> + Send) -> Result<()> {
         let mut more = More::default();
         self.load.window(fault, Expect::Service, || {
             // Ready or not: not every client asks for that.
@@ -119,7 +115,7 @@ impl More {
                 members.iter().map(of).collect()
             };
             let before = (self.0.clone(), alone()?);
-            members.iter().try_for_each(|it| self.ask(it, LIMIT))?;
+            members.iter().try_for_each(|it| self.ask(it, 2))?;
             Ok(before == (self.0.clone(), alone()?))
         })
     }
@@ -287,7 +283,9 @@ fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
         let owners = keys.into_iter().collect::<Result<Vec<_>>>()?;
         Ok(owners.iter().flatten().any(|it| it.name == last.name))
     };
-    up.wait("the last one has counters", DEADLINE, || decides(&members[0]))?;
+    up.wait("the last one has counters", DEADLINE, || {
+        decides(&members[0])
+    })?;
     signal(last.pid, Signal::STOP)?;
     let missed = up.wait("others have them", DEADLINE, || Ok(!decides(&members[5])?));
     missed.and(signal(last.pid, Signal::CONT))?;

@@ -87,7 +87,10 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     ensure!(more.iter().all(|more| *more <= SHARES), "{more:?}");
 
     let mut strict = allowed_by("strict", &endpoints, LIMIT)?;
-    ensure!(strict.iter().all(|it| *it > 0), "nothing is lost yet: {strict:?}");
+    ensure!(
+        strict.iter().all(|it| *it > 0),
+        "nothing is lost yet: {strict:?}"
+    );
     let killed = up.members()?.remove(0);
     signal(killed.pid, Signal::KILL)?;
     // Who it was that kept a limit is gone with what he counted: each user gets the shares that the others let through
@@ -112,7 +115,10 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
         Ok(up.get(KIND, "demo")?["status"]["readyReplicas"] == 3)
     })?;
     add(&mut strict, &allowed_by("strict", &endpoints, LIMIT)?);
-    ensure!(strict.iter().all(|it| *it <= LIMIT), "with Deny: {strict:?}");
+    ensure!(
+        strict.iter().all(|it| *it <= LIMIT),
+        "with Deny: {strict:?}"
+    );
     allowed_by("daily", &endpoints, LIMIT)?;
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");

@@ -57,9 +57,8 @@ impl Losses {
             OnPartition::Deny => false,
             OnPartition::Allow => true,
             // The next owner's share may have come before what the last one lent.
-            OnPartition::Local => {
-                owner.is_none_or(|(known, members)| known + limit / members * (members - 1) <= limit)
-            }
+            OnPartition::Local => owner
+                .is_none_or(|(known, members)| known + limit / members * (members - 1) <= limit),
         };
         assert!(
             count <= limit || is_excused,

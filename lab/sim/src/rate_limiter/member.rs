@@ -141,7 +141,8 @@ impl World {
         let (id, len) = (process.id().clone(), process.counters.len());
         assert!(len <= self.swarm.most, "memory: {len} counters");
         let said = (ring.version, purpose, claims, &decision);
-        self.oracle.decided((&id, members), said, &mut self.counters, now);
+        self.oracle
+            .decided((&id, members), said, &mut self.counters, now);
         self.trace
             .event(now, &[3, at as u64, decision.is_allowed.into()], || {
                 format!("{} decides as the owner: {}", id.name, decision.is_allowed)
@@ -175,9 +176,13 @@ impl World {
         let found = process
             .gossip
             .decide(claims, purpose, members, time, |seen| {
-                deeds.decide(seen, members, clock, |it| counters.decide(it, purpose, time))
+                deeds.decide(seen, members, clock, |it| {
+                    counters.decide(it, purpose, time)
+                })
             });
-        found.iter().for_each(|it| self.oracle.losses.judge_doubt(it));
+        found
+            .iter()
+            .for_each(|it| self.oracle.losses.judge_doubt(it));
         let ring = process.seat.ring().cloned().unwrap_or_default();
         for (claim, finding) in claims.iter().zip(found).filter(|(_, it)| it.fits) {
             let has_heard = finding.source != Source::Alone;

@@ -23,7 +23,7 @@ impl World {
         match self.rng.u8(..8) {
             0 if self.swarm.crashes => {
                 self.counters.add("crashes");
-self.oracle.losses.may_be();
+                self.oracle.losses.may_be();
                 self.kill(at);
                 let pause = match self.rng.bool() {
                     true => ms(self.rng.u64(1..200)),
@@ -43,7 +43,7 @@ self.oracle.losses.may_be();
             }
             4 if self.swarm.pauses => {
                 self.counters.add("processes stopped for a while");
-self.oracle.losses.may_be();
+                self.oracle.losses.may_be();
                 let until = self.now() + ms(self.rng.u64(20..3000));
                 // What waits for the end of a pause would be overtaken if that were another one.
                 if self.places[at].paused_until <= self.now() {
@@ -58,7 +58,7 @@ self.oracle.losses.may_be();
             6 if self.swarm.injustice => {
                 if let Some(id) = self.seated(at) {
                     self.counters.add("thrown out of the ring alive");
-self.oracle.losses.may_be();
+                    self.oracle.losses.may_be();
                     self.change(Command::Leave(id));
                 }
                 if self.swarm.partitions && self.rng.bool() {

@@ -142,7 +142,8 @@ impl Oracle {
                 if !purpose.counts() {
                     continue;
                 }
-                self.losses.taken(claim, Some((count, members)), shortest, now);
+                self.losses
+                    .taken(claim, Some((count, members)), shortest, now);
                 self.number += 1;
                 let (number, taken) = (self.number, (now, claim.cost));
                 let known = self.known.entry(place).or_default();

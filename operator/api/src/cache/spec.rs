@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{IMAGE, NAME, Rule, VERSION, bound};
 use crate::{
-    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy, RolloutSpec,
-    Service, Slo, Storage, Tls,
+    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy,
+    RolloutSpec, Service, Slo, Storage, Tls,
 };
 
 /// As many as anybody shards by hand.

@@ -12,8 +12,8 @@ use super::{
 };
 use crate::rules::{IMAGE, NAME, Rule, VERSION, bound};
 use crate::{
-    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy, RolloutSpec,
-    Service, Slo, Storage, Tls,
+    Auth, Logging, Monitoring, PodOverrides, Pods, Resources, Retention, RetentionPolicy,
+    RolloutSpec, Service, Slo, Storage, Tls,
 };
 
 /// As many as anybody needs.

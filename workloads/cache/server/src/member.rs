@@ -93,7 +93,11 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             seed: fastrand::u64(..),
             cluster: in_cluster,
             journal: in_cluster,
-            password: settings.password_file.as_deref().map(password::read).transpose()?,
+            password: settings
+                .password_file
+                .as_deref()
+                .map(password::read)
+                .transpose()?,
         },
         limits,
         tls: tls.clone(),

@@ -181,7 +181,8 @@ impl Api {
                 Source::Loan(age) | Source::Hearsay(age) => age.div_ceil(1000),
                 Source::Counter | Source::Alone | Source::Doubt(_) => 0,
             },
-            on_partition: matches!(source, Source::Alone | Source::Doubt(_)).then_some(said.claim.on_partition),
+            on_partition: matches!(source, Source::Alone | Source::Doubt(_))
+                .then_some(said.claim.on_partition),
             in_doubt_ms: match source {
                 Source::Doubt(rest) => rest.div_ceil(1000),
                 _ => 0,

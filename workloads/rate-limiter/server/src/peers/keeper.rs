@@ -14,7 +14,8 @@ use quorate_wire::{GroupStatus, Role};
 use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
 
-use super::{Peers, lock, votes};
+use super::voters::votes;
+use super::{Peers, lock};
 use crate::rulebook::Rulebook;
 
 /// How often the ring is read.

@@ -13,6 +13,7 @@ mod notices;
 mod petition;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -36,7 +37,8 @@ pub use group::{GROUP, Government, start};
 pub use handover::hand_over;
 pub use keeper::keep;
 pub use notices::tell;
-pub use petition::{petition, votes};
+pub use petition::petition;
+pub use voters::votes;
 
 use crate::ledger::{Ledger, uptime};
 use line::Line;

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use super::keeper::{RENEW, RETRY, news, propose, read};
+use super::voters::numbered;
 use super::{Peers, codec, lock};
 use crate::rulebook::Rulebook;
 
@@ -41,17 +42,6 @@ struct Shown {
     /// Where they are others than the petitioner's.
     rules: Option<(u64, String)>,
     leads: bool,
-}
-
-/// What the names of a pool's members begin with, and this one's number.
-fn numbered(name: &str) -> Option<(&str, usize)> {
-    let (pool, number) = name.rsplit_once('-')?;
-    Some((pool, number.parse().ok()?))
-}
-
-/// Whether the member of this name is one of the group, or is to be.
-pub fn votes(name: &str) -> bool {
-    numbered(name).is_none_or(|(_, number)| number < VOTERS.into())
 }
 
 /// Keeps the ring of a member without a vote, for ever.
