@@ -219,7 +219,8 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
     let (_turn, folder) = (turn(), tempfile::tempdir()?);
     let limiter = Limiter::start(&folder, 1)?;
     let (up, mut spec) = (&limiter.up, strict());
-    for replicas in [9, 6, 3] {
+    // Two without a vote come, and go at the same moment.
+    for replicas in [7, 3] {
         spec["replicas"] = replicas.into();
         limiter.suffer(&format!("{replicas} members"), || {
             up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
