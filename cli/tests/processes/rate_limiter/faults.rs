@@ -1,10 +1,10 @@
-//! Users who have used up their limits ask on through faults: how many more go on is held against what is promised.
+//! Users who have used up their limits ask on through faults: with `Deny` nothing more goes on.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::rate_limiter::{LIMIT, Questions, add, allowed, allowed_by, spec};
+use quorate_world::rate_limiter::{LIMIT, Questions, add, allowed, allowed_by, owners, spec};
 use quorate_world::{Crash, Cut, Expect, Fault, Forgetful, Load, Member, Up, condition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -20,13 +20,6 @@ const RULES: [(&str, &str, &str); 4] = [
     ("told", "Gossip", "Hour"),
     ("daily", "Owner", "Day"),
 ];
-/// How many more of one user may go on by each of them.
-type Bounds = [usize; RULES.len()];
-const NONE: Bounds = [0; 4];
-const OWNER_LOST: Bounds = [LIMIT, LIMIT, 0, 0];
-/// Members that begin with nothing may each let a limit through before they hear of each other.
-const ALL_LOST: Bounds = [LIMIT, LIMIT, 3 * LIMIT, 0];
-
 fn strict() -> Value {
     let mut spec = spec();
     let rules = RULES.map(|(key, sharing, unit)| {
@@ -65,12 +58,7 @@ impl Limiter {
     }
 
     /// One fault: `inject` returns when it is over.
-    fn suffer(
-        &self,
-        fault: &str,
-        most: Bounds,
-        inject: impl FnOnce() -> Result<()> + Send,
-    ) -> Result<()> {
+    fn suffer(&self, fault: &str, inject: impl FnOnce() -> Result<()> + Send) -> Result<()> {
         let mut more = More::default();
         self.load.window(fault, Expect::Service, || {
             // Ready or not: not every client asks for that.
@@ -88,8 +76,7 @@ impl Limiter {
             more.use_up(&self.up)
         })?;
         let more = more.0.map(|users| users.into_iter().max().unwrap_or(0));
-        println!("rate limiter: {fault}: {more:?} more went on, of {most:?} that may");
-        let holds = more.iter().zip(most).all(|(more, most)| *more <= most);
+        let holds = more.iter().all(|more| *more == 0);
         ensure!(holds, "{fault}: {more:?} more went on by {RULES:?}");
         Ok(())
     }
@@ -128,7 +115,7 @@ impl More {
                 members.iter().map(of).collect()
             };
             let before = (self.0.clone(), alone()?);
-            members.iter().try_for_each(|it| self.ask(it, LIMIT))?;
+            members.iter().try_for_each(|it| self.ask(it, 2))?;
             Ok(before == (self.0.clone(), alone()?))
         })
     }
@@ -144,6 +131,17 @@ fn wait_replaced(up: &Up, old: &[Member]) -> Result<()> {
 /// As the kubelet asks.
 fn is_ready(member: &Member) -> bool {
     sh(&format!("curl -fsS http://{}:7073/readyz", member.address)).is_ok()
+}
+
+fn nothing_is_in_doubt(up: &Up) -> Result<()> {
+    up.wait("nothing that was counted is lost", DEADLINE, || {
+        let last = up.members()?.pop().context("a member")?;
+        for (key, ..) in RULES {
+            let owners = owners(key, &url(&last))?;
+            ensure!(owners.iter().all(|it| !it.is_in_doubt), "{key}: {owners:?}");
+        }
+        Ok(true)
+    })
 }
 
 fn volume(member: &Member) -> PathBuf {
@@ -170,7 +168,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
     let limiter = Limiter::start(&folder, 5)?;
     let (up, members) = (&limiter.up, limiter.up.members()?);
     wait_written(up, &disk)?;
-    limiter.suffer("one is stopped", OWNER_LOST, || {
+    limiter.suffer("one is stopped", || {
         signal(members[0].pid, Signal::STOP)?;
         limiter
             .load
@@ -178,7 +176,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
             .and(signal(members[0].pid, Signal::CONT))
     })?;
     wait_written(up, &disk)?;
-    limiter.suffer("one is cut off", OWNER_LOST, || {
+    limiter.suffer("one is cut off", || {
         let cut = Cut::between(
             members[1].address,
             &[members[0].address, members[2].address],
@@ -195,11 +193,11 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
         },
     )?;
     wait_written(up, &disk)?;
-    limiter.suffer("one is killed", OWNER_LOST, || {
+    limiter.suffer("one is killed", || {
         signal(members[2].pid, Signal::KILL)?;
         wait_replaced(up, &members[2..])
     })?;
-    limiter.suffer("all disks are full", NONE, || {
+    limiter.suffer("all disks are full", || {
         members
             .iter()
             .try_for_each(|it| disk.ail(&volume(it), Fault::Room(0)))?;
@@ -208,7 +206,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
         borne
     })?;
     wait_written(up, &disk)?;
-    limiter.suffer("all are killed, un-synced bytes lost", ALL_LOST, || {
+    limiter.suffer("all are killed, un-synced bytes lost", || {
         up.lose_power(&disk, Crash::Lose, DEADLINE)?;
         wait_replaced(up, &members)
     })?;
@@ -221,9 +219,10 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
     let (_turn, folder) = (turn(), tempfile::tempdir()?);
     let limiter = Limiter::start(&folder, 1)?;
     let (up, mut spec) = (&limiter.up, strict());
-    for replicas in [5, 3] {
+    // Two without a vote come, and go at the same moment.
+    for replicas in [7, 3] {
         spec["replicas"] = replicas.into();
-        limiter.suffer(&format!("{replicas} members"), NONE, || {
+        limiter.suffer(&format!("{replicas} members"), || {
             up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
             up.wait("so many run", DEADLINE, || {
                 Ok(up.members()?.len() == replicas)
@@ -232,11 +231,12 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
         })?;
     }
     spec["logging"] = json!({ "format": "Json" });
-    limiter.suffer("a rolling upgrade", NONE, || {
+    limiter.suffer("a rolling upgrade", || {
         let old = up.members()?;
         up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
         wait_replaced(up, &old)
     })?;
+    nothing_is_in_doubt(up)?;
     limiter.finish()
 }
 
@@ -263,5 +263,40 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
         Ok(true)
     })?;
     ensure!(share.iter().all(|it| *it == LIMIT / 3), "{share:?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "takes half a minute: make soak PART=processes"]
+fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
+    let (_turn, folder, mut spec) = (turn(), tempfile::tempdir()?, strict());
+    spec["replicas"] = 7.into();
+    let up = start(folder.path(), &spec)?;
+    let members = up.members()?;
+    let mut first = More::default();
+    first.use_up(&up)?;
+    ensure!(first.0.iter().flatten().all(|it| *it > 0), "{:?}", first.0);
+    nothing_is_in_doubt(&up)?;
+    let last = members.last().context("a member")?;
+    let decides = |asked: &Member| -> Result<bool> {
+        // Of 120 users it has none once in a hundred million times.
+        let keys = ["owned", "lent", "daily"].map(|key| owners(key, &url(asked)));
+        let owners = keys.into_iter().collect::<Result<Vec<_>>>()?;
+        Ok(owners.iter().flatten().any(|it| it.name == last.name))
+    };
+    up.wait("the last one has counters", DEADLINE, || {
+        decides(&members[0])
+    })?;
+    signal(last.pid, Signal::STOP)?;
+    let missed = up.wait("others have them", DEADLINE, || Ok(!decides(&members[5])?));
+    missed.and(signal(last.pid, Signal::CONT))?;
+    up.wait("it has them again", DEADLINE, || decides(&members[0]))?;
+    // Whoever leads is among the voters, and all of them are replaced.
+    spec["logging"] = json!({ "format": "Json" });
+    up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
+    wait_replaced(&up, &members)?;
+    let mut more = More::default();
+    more.use_up(&up)?;
+    ensure!(more.0.iter().flatten().all(|it| *it == 0), "{:?}", more.0);
     Ok(())
 }

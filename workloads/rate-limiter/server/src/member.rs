@@ -21,7 +21,7 @@ use quorate_node::live_file::LiveFile;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::Tls;
-use quorate_node::{listen, metrics, telemetry, tls};
+use quorate_node::{listen, metrics, password, telemetry, tls};
 use quorate_rate_limiter_core::ring;
 use tokio::net::TcpListener;
 use tokio::time::interval;
@@ -36,6 +36,7 @@ use crate::http::Api;
 use crate::ledger::Ledger;
 use crate::limiter::Limiter;
 use crate::metrics::Metrics;
+use crate::password::{Password, guarded};
 use crate::peers::{self, GROUP, Government, Peers};
 use crate::redis::Redis;
 use crate::rulebook::{self, Rulebook};
@@ -47,10 +48,11 @@ use crate::{FEATURE_LEVEL, KIND, VERSION};
 const TICK: Duration = Duration::from_millis(100);
 /// One that has not been tidied for so long is wedged.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
-/// What the group's disk and connections take, and those of the other members.
-const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 256;
-/// How many connections the others may have open to this one: each has one, and one more while it is replaced.
-const MOST_PEERS: usize = 64;
+/// What the group's disk and connections take, and those from and to the other members.
+const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 192 + MOST_PEERS + MOST_MEMBERS;
+const MOST_MEMBERS: usize = 100;
+/// How many connections the others may have open to this one: each has one, one more while it is replaced, and one for petitions.
+const MOST_PEERS: usize = 3 * MOST_MEMBERS;
 /// How long a change of the group may take.
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
 /// When clients are served no more nobody waits for the group's answers, and it only hands its leadership over.
@@ -61,6 +63,8 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("signals cannot be listened to")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
+    let password = settings.password_file.as_deref().map(password::read);
+    let password = password.transpose()?.map(Password::from);
     let rules = rulebook::open(settings.rules_file.as_deref())?;
     let health = open(&settings, "health", settings.health_port).await?;
     let registry = metrics::registry(KIND, VERSION)?;
@@ -114,6 +118,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             groups: government.handle.status(),
             stop: stop.clone(),
         },
+        votes: peers::votes(&settings.name),
         peers: Arc::clone(peers),
     });
     let heartbeat = Heartbeat::default();
@@ -131,6 +136,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let of_redis = Redis {
         limiter: Arc::clone(&limiter),
         tls: tls.clone(),
+        password: password.clone(),
         max_connections,
         max_request_bytes: settings.max_request_bytes,
     };
@@ -149,8 +155,10 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         tokio::spawn(peers::tell(Arc::clone(&peers), move || {
             book.page().has_gossip
         }));
-        let group = government.handle.group(GROUP);
-        tokio::spawn(peers::keep(peers, rulebook, group));
+        match peers::votes(&settings.name) {
+            true => tokio::spawn(peers::keep(peers, rulebook, government.handle.group(GROUP))),
+            false => tokio::spawn(peers::petition(peers, rulebook)),
+        };
     }
     let peers = cluster.as_ref().map(|(peers, _)| Arc::clone(peers));
     let opened = async {
@@ -165,7 +173,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             // Envoy calls a limiter by the name of its cluster, whatever that is.
             callers: Callers::default(),
             max_connections,
-            routes: routes(&settings, &limiter).merge(grpc::routes(&told)?),
+            routes: guarded(routes(&settings, &limiter), password).merge(grpc::routes(&told)?),
         });
         vitals.opened();
         tracing::info!(

@@ -10,8 +10,10 @@ mod handover;
 mod keeper;
 mod line;
 mod notices;
+mod petition;
 #[cfg(test)]
 mod tests;
+mod voters;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
@@ -19,10 +21,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prometheus::IntCounter;
+use quorate_group::GroupHandle;
 use quorate_node::bus::Roads;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::Purses;
-use quorate_rate_limiter_core::ring::{Id, Notice, Ring, Seat, Succession};
+use quorate_rate_limiter_core::ring::{Deeds, Id, Notice, Ring, Seat, Succession};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::codec::LengthDelimitedCodec;
@@ -34,6 +37,8 @@ pub use group::{GROUP, Government, start};
 pub use handover::hand_over;
 pub use keeper::keep;
 pub use notices::tell;
+pub use petition::petition;
+pub use voters::votes;
 
 use crate::ledger::{Ledger, uptime};
 use line::Line;
@@ -47,6 +52,7 @@ const JOINS_WITHIN: Duration = Duration::from_secs(5);
 pub struct Peers {
     ledger: Arc<Ledger>,
     seat: Mutex<Seat>,
+    deeds: Mutex<Deeds>,
     roads: Roads,
     lines: Mutex<BTreeMap<String, Line>>,
     /// What was lent to this member.
@@ -70,6 +76,10 @@ pub struct Peers {
     most_members: AtomicU32,
     /// Whether it begins with counters of an earlier process, of which some may be others' by now.
     returns: AtomicBool,
+    /// What it reads and proposes by for those without a vote; when it heard them last; and who changes the ring now.
+    group: Option<GroupHandle>,
+    heard: Mutex<BTreeMap<Id, Duration>>,
+    turn: tokio::sync::Mutex<()>,
     alone: IntCounter,
 }
 
@@ -92,6 +102,7 @@ impl Peers {
             ledger,
             purses: Mutex::new(Purses::new(fastrand::u64(..))),
             gossip: Mutex::new(Gossip::new(id.clone())),
+            deeds: Mutex::new(Deeds::new(id.clone())),
             seat: Mutex::new(Seat::new(id)),
             roads,
             lines: Mutex::default(),
@@ -104,6 +115,9 @@ impl Peers {
             has_begun: AtomicBool::new(false),
             most_members: AtomicU32::new(0),
             returns: AtomicBool::new(false),
+            group: None,
+            heard: Mutex::default(),
+            turn: tokio::sync::Mutex::default(),
             alone,
         }
     }
@@ -147,6 +161,7 @@ impl Peers {
                 true => Succession::returning(seat.id(), &ring),
                 false => Succession::new(seat.id(), &before, &ring),
             };
+            lock(&self.deeds).learn(&before, &ring, now);
             lock(&self.changes).push_back(change);
         }
         seat.learn(ring, asked, now);
