@@ -23,6 +23,7 @@ pub struct Reply<'a> {
     /// In which protocol.
     pub version: Version,
     end: usize,
+    left_out: usize,
 }
 
 impl<'a> Reply<'a> {
@@ -32,18 +33,28 @@ impl<'a> Reply<'a> {
             out,
             version,
             end: usize::MAX,
+            left_out: 0,
         }
     }
 
-    /// Leaves strings and numbers out once the output is longer than this: a few words can ask for gigabytes. Who finds it longer
-    /// must not send it.
+    /// Leaves strings and numbers out by which the output would be longer than this: a few words can ask for gigabytes.
     #[must_use]
     pub fn until(self, end: usize) -> Self {
         Self { end, ..self }
     }
 
-    fn is_over(&self) -> bool {
-        self.out.len() > self.end
+    /// How many bytes were left out. If any, what was written must not be sent.
+    pub fn left_out(&self) -> usize {
+        self.left_out
+    }
+
+    /// Whether there is room for so many bytes more; if not, they count as left out.
+    fn takes(&mut self, bytes: usize) -> bool {
+        let fits = self.out.len() + bytes <= self.end;
+        if !fits {
+            self.left_out += bytes;
+        }
+        fits
     }
 
     fn is_old(&self) -> bool {
@@ -51,11 +62,11 @@ impl<'a> Reply<'a> {
     }
 
     fn header(&mut self, kind: u8, number: i64) {
-        if self.is_over() {
-            return;
-        }
         let decimal = Decimal::of(number);
         let digits = decimal.bytes();
+        if !self.takes(digits.len() + 3) {
+            return;
+        }
         self.out.reserve(digits.len() + 3);
         self.out.push(kind);
         self.out.extend_from_slice(digits);
@@ -78,11 +89,8 @@ impl<'a> Reply<'a> {
     }
 
     fn line(&mut self, kind: u8, text: impl Display) {
-        if self.is_over() {
-            return;
-        }
-        self.out.push(kind);
         let start = self.out.len();
+        self.out.push(kind);
         self.write(format_args!("{text}"));
         // A line has no second one, whatever a client's words put into it.
         for byte in &mut self.out[start..] {
@@ -91,6 +99,10 @@ impl<'a> Reply<'a> {
             }
         }
         self.out.extend_from_slice(b"\r\n");
+        if self.out.len() > self.end {
+            self.left_out += self.out.len() - start;
+            self.out.truncate(start);
+        }
     }
 
     fn write(&mut self, text: std::fmt::Arguments<'_>) {
@@ -105,10 +117,10 @@ impl<'a> Reply<'a> {
 
     /// A string of any bytes.
     pub fn bulk(&mut self, bytes: &[u8]) {
-        if self.is_over() {
+        self.header(b'$', bytes.len() as i64);
+        if !self.takes(bytes.len() + 2) {
             return;
         }
-        self.header(b'$', bytes.len() as i64);
         self.out.reserve(bytes.len() + 2);
         self.out.extend_from_slice(bytes);
         self.out.extend_from_slice(b"\r\n");
@@ -195,6 +207,24 @@ mod tests {
         let mut out = Vec::new();
         write(&mut Reply::new(&mut out, version));
         String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn what_goes_beyond_the_end_is_counted_and_not_written() {
+        let write = |reply: &mut Reply<'_>| {
+            reply.array(3);
+            reply.bulk(b"twelve bytes");
+            reply.simple("fine");
+            reply.integer(100);
+        };
+        let whole = written(Version::Resp2, write).len();
+        for end in 0..=whole {
+            let mut out = Vec::new();
+            let mut reply = Reply::new(&mut out, Version::Resp2).until(end);
+            write(&mut reply);
+            let left_out = reply.left_out();
+            assert!(out.len() <= end && out.len() + left_out == whole, "{end}");
+        }
     }
 
     #[test]
