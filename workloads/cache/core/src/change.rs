@@ -81,6 +81,8 @@ const DROP: u8 = 5;
 
 /// Bytes of a frame before its changes: their length.
 const HEAD: usize = 4;
+/// Room that is kept from one frame to the next.
+const KEPT: usize = 512 << 10;
 
 /// Changes in the order in which they were made, in frames: what belongs together is one frame.
 #[derive(Clone, Debug, Default)]
@@ -89,6 +91,8 @@ pub struct Journal {
     bytes: Vec<u8>,
     /// Where the frame begins that is being written.
     open: Option<usize>,
+    /// So many of its bytes say that keys are gone.
+    deleted: usize,
     /// The slots in which something changed, some more than once.
     touched: Vec<u16>,
 }
@@ -124,6 +128,31 @@ impl Journal {
         &self.touched
     }
 
+    /// Whether anything is noted.
+    pub(crate) fn is_on(&self) -> bool {
+        self.is_on
+    }
+
+    /// The bytes of the frame that is being written, without those that say that keys are gone.
+    pub(crate) fn written(&self) -> usize {
+        let length = self.open.map_or(0, |start| self.bytes.len() - start);
+        length - self.deleted
+    }
+
+    /// The bytes that do.
+    pub(crate) fn deleted(&self) -> usize {
+        self.deleted
+    }
+
+    /// The same as [`Journal::touch`] for many slots, which a transaction may ask for again and again.
+    fn touch_all(&mut self, slots: impl Iterator<Item = u16>) {
+        if self.touched.len() > 4 * usize::from(SLOTS) {
+            self.touched.sort_unstable();
+            self.touched.dedup();
+        }
+        slots.for_each(|slot| self.touch(slot));
+    }
+
     /// Notes that a change in this slot follows.
     #[inline]
     pub(crate) fn touch(&mut self, slot: u16) {
@@ -136,8 +165,9 @@ impl Journal {
     pub fn clear(&mut self) {
         self.bytes.clear();
         // What a large value needed is not kept for ever.
-        self.bytes.shrink_to(2 << 20);
+        self.bytes.shrink_to(KEPT);
         self.touched.clear();
+        self.touched.shrink_to(KEPT / 8);
     }
 
     /// Ends the frame of a request, if it changed anything.
@@ -145,6 +175,7 @@ impl Journal {
         if let Some(start) = self.open.take() {
             let length = (self.bytes.len() - start - HEAD) as u32;
             self.bytes[start..start + HEAD].copy_from_slice(&length.to_le_bytes());
+            self.deleted = 0;
         }
     }
 
@@ -180,8 +211,10 @@ impl Journal {
     }
 
     pub(crate) fn delete(&mut self, database: u8, key: &[u8]) {
+        let before = self.bytes.len();
         if let Some(out) = self.begin(DELETE, database) {
             write_bytes(out, key);
+            self.deleted += self.bytes.len() - before;
         }
     }
 
@@ -211,7 +244,7 @@ impl Journal {
 
     pub(crate) fn flush(&mut self, database: u8) {
         self.begin(FLUSH, database);
-        (0..SLOTS).for_each(|slot| self.touch(slot));
+        self.touch_all(0..SLOTS);
     }
 
     pub(crate) fn drop_slots(&mut self, slots: &Slots) {
@@ -222,7 +255,7 @@ impl Journal {
                 write_number(out, range.end.into());
             }
         }
-        slots.iter().for_each(|slot| self.touch(slot));
+        self.touch_all(slots.iter());
     }
 }
 

@@ -56,10 +56,20 @@ impl<T> Weighed<T> {
     /// What the allocator takes for itself, of each.
     const OVERHEAD: usize = 48;
 
-    /// One more, which holds so many bytes besides itself.
+    /// What one takes that holds so many bytes besides itself.
+    pub fn weight(bytes: usize) -> usize {
+        bytes + size_of::<T>() + Self::OVERHEAD
+    }
+
+    /// One more, which holds so many.
     pub fn push(&mut self, bytes: usize, item: T) {
-        self.bytes += bytes + size_of::<T>() + Self::OVERHEAD;
+        self.bytes += Self::weight(bytes);
         self.items.push(item);
+    }
+
+    /// What all take.
+    pub fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub fn iter(&self) -> std::slice::Iter<'_, T> {

@@ -5,7 +5,7 @@ use quorate_resp::{Decimal, Version, integer};
 use super::keys::Scan;
 use super::{Call, Refusal, Stop, glob, numbers};
 use crate::memory::Kind;
-use crate::memory::fields::{Field, fields};
+use crate::memory::fields::{Field, fields, fields_from};
 
 type Done = Result<(), Stop>;
 
@@ -173,43 +173,37 @@ pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
     }
     let found = call.read(&call.key(1), Kind::Hash)?;
     let hash = found.map_or(&b""[..], |place| call.space.entry(place).value());
-    let all: Vec<Field<'_>> = fields(hash).collect();
+    let mut starts: Vec<u32> = fields(hash).map(|field| field.all.start as u32).collect();
+    let field = |start: u32| fields_from(hash, start as usize).next();
     let Some(count) = count else {
-        match call.random.usize(0..all.len().max(1)) {
-            at if at < all.len() => call.reply.bulk(all[at].name),
-            _ => call.reply.null(),
+        match call.random.choice(starts).and_then(field) {
+            Some(field) => call.reply.bulk(field.name),
+            None => call.reply.null(),
         }
         return Ok(());
     };
-    let chosen: Vec<usize> = if all.is_empty() {
-        Vec::new()
-    } else if count < 0 {
-        (0..count.unsigned_abs())
-            .map(|_| call.random.usize(0..all.len()))
-            .collect()
-    } else {
-        let count = usize::try_from(count).unwrap_or(usize::MAX).min(all.len());
-        let mut order: Vec<_> = (0..all.len()).collect();
-        for at in 0..count {
-            let other = call.random.usize(at..all.len());
-            order.swap(at, other);
-        }
-        order.truncate(count);
-        order
+    let told = match usize::try_from(count) {
+        Ok(count) => count.min(starts.len()),
+        Err(_) if starts.is_empty() => 0,
+        Err(_) => count.unsigned_abs() as usize,
     };
     let in_pairs = with_values && call.reply.version == Version::Resp3;
-    call.reply.array(if with_values && !in_pairs {
-        2 * chosen.len()
-    } else {
-        chosen.len()
-    });
-    for at in chosen {
+    let words = if with_values && !in_pairs { 2 } else { 1 };
+    call.reply.array(words * told);
+    for turn in 0..told {
+        // Where none may be told twice, those that were stand at the beginning.
+        let first = if count < 0 { 0 } else { turn };
+        let chosen = call.random.usize(first..starts.len());
+        starts.swap(first, chosen);
+        let Some(field) = field(starts[first]) else {
+            continue;
+        };
         if in_pairs {
             call.reply.array(2);
         }
-        call.reply.bulk(all[at].name);
+        call.reply.bulk(field.name);
         if with_values {
-            call.reply.bulk(all[at].value);
+            call.reply.bulk(field.value);
         }
     }
     Ok(())
@@ -239,10 +233,10 @@ pub(super) fn hscan(call: &mut Call<'_>) -> Done {
                 .pattern
                 .is_none_or(|pattern| glob::matches(pattern, field.name))
     };
-    let told: Vec<_> = fields(hash).filter(is_in).collect();
+    let told = fields(hash).filter(is_in);
     call.reply.array(2);
     call.reply.text(if end < 1 << 32 { end } else { 0 });
-    call.reply.array(2 * told.len());
+    call.reply.array(2 * told.clone().count());
     for field in told {
         call.reply.bulk(field.name);
         call.reply.bulk(field.value);

@@ -24,7 +24,7 @@ fn an_exec_that_is_sent_elsewhere_ends_its_transaction() {
 }
 
 #[test]
-fn a_reply_is_not_made_far_beyond_its_limit() {
+fn a_reply_beyond_its_limit_is_not_made() {
     let mut client = Client::new(Settings::default());
     client.engine.limit(2000, 5000);
     let value = "v".repeat(1000);
@@ -41,8 +41,9 @@ fn a_reply_is_not_made_far_beyond_its_limit() {
         &format!("hmget h{names}"),
         "hrandfield h -100 withvalues",
     ] {
-        let length = client.send(request.split(' ')).1.len();
-        assert!((5001..6100).contains(&length), "{request}: {length}");
+        let (outcome, out) = client.send(request.split(' '));
+        assert!(matches!(outcome, Outcome::Overflow), "{request}");
+        assert!(out.is_empty() && out.capacity() < 10_000, "{request}");
     }
     assert_eq!(client.ask("mget a a a a").matches(&value).count(), 4);
 }

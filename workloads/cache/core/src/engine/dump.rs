@@ -10,6 +10,8 @@ use crate::slot::{SLOTS, Slots};
 
 /// Entries of a frame.
 const FRAME: usize = 64;
+/// None follows where they take so many bytes: all large values may be in one slot.
+const FRAME_BYTES: usize = 256 << 10;
 
 /// How far a copy is.
 #[derive(Clone, Debug)]
@@ -51,7 +53,7 @@ impl Engine {
                 cursor = Cursor::at(cursor.slot + 1);
                 continue;
             }
-            let (places, next) = self.space.part(0, cursor, FRAME);
+            let (places, next) = self.space.light_part(cursor, FRAME, FRAME_BYTES);
             places
                 .iter()
                 .for_each(|place| journal.put(self.space.entry(*place)));

@@ -138,6 +138,8 @@ impl Space {
         name: &[u8],
         value: &[u8],
     ) -> Result<(bool, Place), Unkept> {
+        // The journal has the key once for each field.
+        self.may_write(|| 0)?;
         let mut bytes = Vec::with_capacity(name.len() + value.len() + 10);
         write_name(&mut bytes, name);
         let head = bytes.len();
@@ -202,6 +204,7 @@ impl Space {
         place: Place,
         name: &[u8],
     ) -> Result<(bool, Option<Place>), Unkept> {
+        self.may_write(|| 0)?;
         let length = self.pages.entry(place).value().len();
         let Some(all) = self.field(key, place, name).map(|field| field.all) else {
             return Ok((false, Some(place)));

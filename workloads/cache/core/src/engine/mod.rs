@@ -12,6 +12,8 @@ mod info;
 mod lease;
 #[cfg(test)]
 mod model;
+mod reply;
+mod room;
 mod route;
 mod scout;
 mod slow;
@@ -28,6 +30,7 @@ use std::net::SocketAddr;
 
 use quorate_resp::{Args, Reply};
 
+use self::reply::Making;
 use crate::change::{Damaged, Journal};
 use crate::command::{self, By, Call, Command, Flags, Refusal, Stop};
 use crate::eviction::Eviction;
@@ -97,7 +100,7 @@ pub struct Ledger {
     pub entries: u64,
     /// What leads to the entries, and what is known of their use.
     pub index: u64,
-    /// What was declared: connections, backlog.
+    /// What was declared: the program, connections, backlog.
     pub declared: u64,
 }
 
@@ -132,6 +135,8 @@ pub enum Outcome {
     Done,
     /// It is answered, and the connection is to be closed when the answer has left.
     Close,
+    /// It was run, but its reply is too long: the connection is to be closed. Nothing is written.
+    Overflow,
     /// Its keys are in a slot that is not served here. Nothing is written: the caller knows who serves it.
     Elsewhere {
         /// The slot.
@@ -165,8 +170,7 @@ pub struct Engine {
     in_cluster: bool,
     served: Slots,
     longest_reply: usize,
-    /// Where in its output the reply that is being made would be as long as that.
-    reply_end: usize,
+    making: Making,
 }
 
 impl Engine {
@@ -188,7 +192,7 @@ impl Engine {
             in_cluster: settings.cluster,
             password: settings.password,
             longest_reply: usize::MAX,
-            reply_end: usize::MAX,
+            making: Making::default(),
         }
     }
 
@@ -206,16 +210,21 @@ impl Engine {
         self.space.now = now;
         self.space.statistics.commands += 1;
         let start = out.len();
-        self.reply_end = start.saturating_add(self.longest_reply);
+        let end = start.saturating_add(self.longest_reply);
+        self.making = Making { start, end };
         let stopped = match self.admit(session, name, args) {
             Ok(command) => self.run(command, session, args, out),
             Err(stop) => Err(stop),
         };
         let outcome = match stopped {
+            Ok(()) if self.making.is_given_up() => {
+                out.truncate(start);
+                Outcome::Overflow
+            }
             Ok(()) => Outcome::Done,
             Err(stop) => self.stopped(stop, session, out, start),
         };
-        self.space.journal.close();
+        self.space.passed();
         if session.replies != Replies::On {
             session.replies = match session.replies {
                 Replies::SkipNext => Replies::Skip,
@@ -311,13 +320,8 @@ impl Engine {
         match command.by {
             By::Shell => Err(Stop::Shell(command)),
             By::Transaction(run) => run(self, session, args, out),
-            By::Engine(run) => {
-                let done = run(&mut self.call(command, session, args, out));
-                if command.is_write() {
-                    self.space.settle();
-                }
-                done
-            }
+            By::Engine(run) if command.is_write() => self.write((command, run), session, args, out),
+            By::Engine(run) => self.read((command, run), session, args, out),
         }
     }
 
@@ -327,10 +331,11 @@ impl Engine {
         session: &'a mut Session,
         args: Args<'a>,
         out: &'a mut Vec<u8>,
+        end: usize,
     ) -> Call<'a> {
         Call {
             command,
-            reply: Reply::new(out, session.version).until(self.reply_end),
+            reply: Reply::new(out, session.version).until(end),
             space: &mut self.space,
             config: &mut self.config,
             slow: &mut self.slow,
@@ -366,19 +371,27 @@ impl Engine {
     /// From now on it takes over what a primary did, and neither expires nor evicts by itself; or it does so again.
     pub fn follow(&mut self, yes: bool) {
         self.space.follows = yes;
-        self.space.settle();
-        self.space.journal.close();
+        self.settle();
     }
 
-    /// Takes over what a primary noted.
+    /// Takes over what a primary noted. No key goes for it, since those who follow this one would not be told: see
+    /// [`Engine::settle`].
     pub fn apply(&mut self, frame: crate::change::Frame<'_>, now: Millis) -> Result<(), Damaged> {
         self.space.now = now;
         let was_on = self.space.journal.pause();
+        let follows = std::mem::replace(&mut self.space.follows, true);
         let applied = frame
             .changes()
             .try_for_each(|change| self.space.take_over(change?));
+        self.space.follows = follows;
         self.space.journal.resume(was_on);
         applied
+    }
+
+    /// Lets keys go until the budget is kept, unless it follows.
+    pub fn settle(&mut self) {
+        self.space.settle();
+        self.space.journal.close();
     }
 
     /// Answers for these slots from now on. What is in others stays until it is dropped.
@@ -428,7 +441,7 @@ impl Engine {
         self.config.set(MAX_CLIENTS, &clients.to_string());
     }
 
-    /// No value grows beyond `value` bytes. A reply that is longer than `reply` is not made whole, and must not be sent.
+    /// No value grows beyond `value` bytes. A reply that is longer than `reply` is not made: [`Outcome::Overflow`].
     pub fn limit(&mut self, value: usize, reply: usize) {
         self.space.longest = value;
         self.longest_reply = reply;
@@ -438,6 +451,16 @@ impl Engine {
     pub fn declare(&mut self, bytes: u64) {
         self.space.declare(bytes);
         self.space.journal.close();
+    }
+
+    /// The most that the caller can hold, when all has gone that can.
+    pub fn most_declared(&self) -> u64 {
+        self.space.most_declared() as u64
+    }
+
+    /// What is written is there so many times more until it has left: room is kept for that.
+    pub fn expect_copies(&mut self, copies: usize) {
+        self.space.budget.copies = copies;
     }
 
     /// What the budget is spent on.

@@ -79,7 +79,7 @@ impl SlowLog {
             micros,
             words,
             from,
-            client: session.name.clone(),
+            client: shorten(&session.name),
         });
         self.noted += 1;
         self.kept.truncate(self.most);

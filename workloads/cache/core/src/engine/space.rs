@@ -9,9 +9,10 @@ use thiserror::Error;
 use super::fields::LargeHashes;
 use super::index::{DATABASES, Hashing, Index, Key};
 use super::lease::Leases;
+use super::room::Budget;
 use super::versions::Versions;
 use super::wheel::Wheel;
-use super::{Ledger, Settings, Statistics};
+use super::{Settings, Statistics};
 use crate::Millis;
 use crate::change::Journal;
 use crate::eviction::{Eviction, Policy};
@@ -33,6 +34,10 @@ pub(crate) enum Unkept {
     LongValue,
     #[error("ERR value exceeds maximum allowed size (limits.maxValueBytes)")]
     Outgrown,
+    #[error(
+        "OOM command not allowed when a request or transaction writes more than a sixteenth of 'maxmemory' for replicas."
+    )]
+    LongFrame,
 }
 
 #[derive(Debug)]
@@ -55,11 +60,7 @@ pub(crate) struct Space {
     expiring: [usize; DATABASES as usize],
     eviction: Eviction,
     pub(super) policy: Box<dyn Policy>,
-    budget: usize,
-    /// The budget that it was given: clients may ask for less, never for more.
-    given: usize,
-    /// What others hold of the budget: connections, backlog.
-    declared: usize,
+    pub(super) budget: Budget,
     /// Values that have to lie elsewhere while they grow.
     scratch: Vec<u8>,
 }
@@ -81,9 +82,7 @@ impl Space {
             expiring: [0; DATABASES as usize],
             eviction: settings.eviction,
             policy: settings.eviction.policy(),
-            budget: settings.memory as usize,
-            given: settings.memory as usize,
-            declared: 0,
+            budget: Budget::new(settings),
             scratch: Vec::new(),
         }
     }
@@ -243,7 +242,7 @@ impl Space {
             return Err(Unkept::LongValue);
         }
         let size = entry.size() - old + length;
-        let evicted = self.statistics.evicted;
+        let mut was_evicted = false;
         let place = if self.pages.suits(place, size) {
             self.written(key);
             // The longer of both lengths, while bytes go from one place to the other.
@@ -274,6 +273,7 @@ impl Space {
             };
             let room = self.room(layout.size() + spare);
             if let Ok(to) = room {
+                was_evicted = self.index.find(&self.pages, key).is_none();
                 self.written(key);
                 let value = layout.write(self.pages.chunk_mut(to), key.name);
                 let (head, rest) = value.split_at_mut(start);
@@ -293,10 +293,10 @@ impl Space {
         };
         self.journal.touch(key.slot);
         // To make room for the rest of it the entry itself may have gone: who follows needs it whole.
-        if evicted == self.statistics.evicted {
-            self.journal.splice(key.database, key.name, &piece, bytes);
-        } else {
+        if was_evicted {
             self.journal.put(self.pages.entry(place));
+        } else {
+            self.journal.splice(key.database, key.name, &piece, bytes);
         }
         Ok(place)
     }
@@ -404,50 +404,9 @@ impl Space {
         self.wheel.is_done(self.now)
     }
 
-    // Room.
+    // What makes room.
 
-    /// A chunk of this size. Others may have moved, or gone, to make room.
-    fn room(&mut self, size: usize) -> Result<Place, Unkept> {
-        if size > self.limit() && !self.follows {
-            return Err(Unkept::Full);
-        }
-        loop {
-            if let Some(place) = self.pages.take(size, self.limit()) {
-                return Ok(place);
-            }
-            if !self.reclaim() {
-                // A replica keeps what its primary has.
-                let limit = if self.follows { usize::MAX } else { 0 };
-                return self.pages.take(size, limit).ok_or(Unkept::Full);
-            }
-        }
-    }
-
-    /// Makes more room, if there is a way. On a replica nobody goes for it: the primary says who does.
-    fn reclaim(&mut self) -> bool {
-        self.pages.trim() || self.vacate() || !self.follows && self.evict()
-    }
-
-    /// What the pages may take.
-    fn limit(&self) -> usize {
-        self.budget.saturating_sub(self.overhead() + self.declared)
-    }
-
-    /// What leads to the entries, and what is known of them.
-    fn overhead(&self) -> usize {
-        self.index.bytes()
-            + self.policy.size()
-            + self.versions.size()
-            + self.leases.size()
-            + self.large.size()
-    }
-
-    /// Evicts until the budget is kept, as far as that is possible.
-    pub fn settle(&mut self) {
-        while self.pages.bytes() > self.limit() && self.reclaim() {}
-    }
-
-    fn evict(&mut self) -> bool {
+    pub(super) fn evict(&mut self) -> bool {
         let hashing = &self.index.hashing;
         let hash = |pages: &Pages, place: Place| hashing.hash(pages.entry(place).key());
         let Some(victim) = self.policy.evict(&mut self.pages, &hash) else {
@@ -459,7 +418,7 @@ impl Space {
     }
 
     /// Moves entries together, if that empties a page.
-    fn vacate(&mut self) -> bool {
+    pub(super) fn vacate(&mut self) -> bool {
         let (index, policy, wheel) = (&mut self.index, &mut self.policy, &mut self.wheel);
         self.pages.vacate(|pages, from, to| {
             let entry = pages.entry(to);
@@ -473,31 +432,6 @@ impl Space {
     }
 
     // Settings.
-
-    pub fn ledger(&self) -> Ledger {
-        Ledger {
-            budget: self.budget as u64,
-            entries: self.pages.bytes() as u64,
-            index: self.overhead() as u64,
-            declared: self.declared as u64,
-        }
-    }
-
-    pub fn declare(&mut self, bytes: u64) {
-        self.declared = bytes as usize;
-        self.settle();
-    }
-
-    /// Keeps less than it was given, or all of it again. False if it was given less.
-    pub fn restrain(&mut self, bytes: Option<u64>) -> bool {
-        let budget = bytes.map_or(self.given, |bytes| bytes as usize);
-        if budget > self.given {
-            return false;
-        }
-        self.budget = budget;
-        self.settle();
-        true
-    }
 
     pub fn eviction(&self) -> Eviction {
         self.eviction

@@ -51,6 +51,14 @@ impl Engine {
                 transaction.is_refused = true;
                 return Err(Refusal::NotInTransaction.into());
             }
+            let bytes = args.iter().map(<[u8]>::len).sum();
+            let mut fits = self.space.pass(bytes);
+            if command.is_write() {
+                let queued = transaction.requests.bytes();
+                fits = fits.and(self.space.may_write(|| queued));
+            }
+            transaction.is_refused |= fits.is_err();
+            fits?;
             let request = Request::from(args);
             transaction.requests.push(request.size(), request);
         }
@@ -96,7 +104,12 @@ pub(crate) fn watch(
     if session.transaction.is_some() {
         return Err(Refusal::WatchInMulti.into());
     }
-    for name in args.from(1).iter() {
+    let names = args.from(1);
+    let weights = names
+        .iter()
+        .map(|name| Weighed::<Watch>::weight(name.len()));
+    engine.space.pass(weights.sum())?;
+    for name in names.iter() {
         let watch = engine.space.watch(session.database, name);
         session.watched.push(name.len(), watch);
     }
@@ -152,6 +165,9 @@ pub(crate) fn exec(
                 Reply::new(out, session.version).integer(session.replicas as i64);
             }
             _ => {}
+        }
+        if engine.space.pass(out.len() - engine.making.start).is_err() {
+            engine.making.give_up();
         }
     }
     Ok(())

@@ -65,6 +65,33 @@ impl Space {
         (places, next)
     }
 
+    /// The same, but none follows where the entries take so many bytes.
+    pub fn light_part(
+        &self,
+        cursor: Cursor,
+        wanted: usize,
+        bytes: usize,
+    ) -> (Vec<Place>, Option<Cursor>) {
+        let (mut places, next) = self.part(0, cursor, wanted);
+        if places.iter().map(|place| self.bytes(*place)).sum::<usize>() <= bytes {
+            return (places, next);
+        }
+        let hash = |place: &Place| (self.index.hashing.hash(self.entry(*place).key()) >> 32) as u32;
+        places.sort_by_key(hash);
+        let mut taken = 0;
+        let last = places.windows(2).position(|pair| {
+            taken += self.bytes(pair[0]);
+            // A cursor cannot stand between two of one hash.
+            taken >= bytes && hash(&pair[0]) < hash(&pair[1])
+        });
+        let Some(last) = last else {
+            return (places, next);
+        };
+        let from = hash(&places[last + 1]);
+        places.truncate(last + 1);
+        (places, Some(Cursor { from, ..cursor }))
+    }
+
     /// The places from the cursor on, at least `wanted` of them unless that is the end, and where to go on.
     pub fn walk(
         &self,

@@ -4,12 +4,16 @@
 //! what it holds. Here a size whose holes add up to a page is moved together ([`Pages::vacate`]), and the page serves
 //! another size. What is too large for a chunk has a page to itself, of its own length.
 
+use std::collections::BTreeMap;
+
 /// Bytes of a page that is cut into chunks.
 pub(crate) const PAGE: usize = 64 * 1024;
 /// Chunks begin and end at multiples of it.
 const GRAIN: usize = 16;
+/// So much of a page is used. The allocator puts a grain of its own before it: the last one would take a block of the system more.
+const CUT: usize = PAGE - GRAIN;
 /// The largest chunk. Whatever is larger gets a page to itself.
-pub(super) const LARGEST: usize = PAGE / 4;
+pub(super) const LARGEST: usize = CUT / 4 / GRAIN * GRAIN;
 /// What a large page is rounded up to.
 const BLOCK: usize = 4096;
 /// Memory that is kept for the next page instead of given back.
@@ -61,7 +65,7 @@ const SIZES: ([u16; 64], usize) = {
     let mut sizes = [0; 64];
     let (mut count, mut size) = (0, 32);
     while size <= LARGEST {
-        let fitting = PAGE / (PAGE / size) / GRAIN * GRAIN;
+        let fitting = CUT / (CUT / size) / GRAIN * GRAIN;
         sizes[count] = fitting as u16;
         count += 1;
         let next = fitting + fitting / 8;
@@ -125,7 +129,7 @@ impl Class {
     }
 
     fn chunks(class: u8) -> usize {
-        PAGE / Self::size(class)
+        CUT / Self::size(class)
     }
 }
 
@@ -139,6 +143,8 @@ pub(crate) struct Pages {
     classes: Vec<Class>,
     /// One bit per class that has a page's worth of holes.
     loose: u64,
+    /// How many pages of each length an entry has to itself.
+    alone: BTreeMap<usize, usize>,
     bytes: usize,
 }
 
@@ -150,6 +156,7 @@ impl Pages {
             spare: Vec::new(),
             classes: vec![Class::default(); CLASSES],
             loose: 0,
+            alone: BTreeMap::new(),
             bytes: 0,
         }
     }
@@ -157,6 +164,11 @@ impl Pages {
     /// What all pages take.
     pub fn bytes(&self) -> usize {
         self.bytes + self.pages.capacity() * size_of::<Page>()
+    }
+
+    /// The longest page that an entry has to itself; 0 if none has.
+    pub fn longest(&self) -> usize {
+        self.alone.last_key_value().map_or(0, |(length, _)| *length)
     }
 
     /// The chunk at a place, to its end.
@@ -207,6 +219,7 @@ impl Pages {
                 return None;
             }
             self.bytes += size;
+            *self.alone.entry(size).or_default() += 1;
             let number = self.page(vec![0; size].into_boxed_slice(), ALONE);
             self.pages[number as usize].live = 1;
             return Some(Place::new(number, 0));
@@ -333,6 +346,8 @@ impl Pages {
             if self.spare.len() < SPARE {
                 return self.spare.push(memory);
             }
+        } else if let Some(count @ 2..) = self.alone.remove(&memory.len()) {
+            self.alone.insert(memory.len(), count - 1);
         }
         self.bytes -= memory.len();
     }

@@ -148,9 +148,13 @@ impl Follower {
         }
     }
 
+    /// The bytes that were sent, and are not acknowledged.
+    pub fn on_way(&self) -> usize {
+        self.on_way.iter().map(|(_, bytes)| bytes).sum()
+    }
+
     fn has_room(&self) -> bool {
-        let bytes: usize = self.on_way.iter().map(|(_, bytes)| bytes).sum();
-        self.on_way.len() < WINDOW && bytes < WINDOW_BYTES
+        self.on_way.len() < WINDOW && self.on_way() < WINDOW_BYTES
     }
 
     fn next(&mut self, source: &Source<'_>, data: &mut Data<'_>, spared: bool) -> Option<Piece> {

@@ -228,6 +228,11 @@ impl Node {
 
     /// Ends a round: after all inputs, and all commands that were executed.
     pub fn flush(&mut self, now: Duration, data: &mut Data<'_>, out: &mut Vec<Effect>) {
+        // In the backlog, and on its way to each replica; before that in the journal.
+        let replicas = self.map.layout.replicas.max(1);
+        data.engine.expect_copies(1 + replicas as usize);
+        // Slots that came from another shard have taken room.
+        data.engine.settle();
         self.take_journal(data);
         self.history.backlog.seal();
         match self.role {
@@ -501,7 +506,8 @@ impl Node {
     /// The bytes that it holds for replicas that come back: part of the budget.
     pub fn held(&self) -> u64 {
         let held = self.history.backlog.held();
-        // Up to as much again goes to the copies that are on their way, and to the holes that pieces leave in the allocator.
-        held + held.min(self.settings.backlog)
+        let on_way = self.primary.as_ref().map_or(0, Primary::on_way);
+        // Up to as much again goes to the holes that pieces leave in the allocator, and to the copies that are on their way.
+        held + held.min(self.settings.backlog).max(on_way as u64)
     }
 }

@@ -240,6 +240,11 @@ impl Primary {
         followers.any(|follower| follower.sent() < end && follower.is_well(now, self.silence))
     }
 
+    /// The bytes that were sent, and are not acknowledged.
+    pub fn on_way(&self) -> usize {
+        self.followers.values().map(Follower::on_way).sum()
+    }
+
     pub fn replicas(&self) -> impl Iterator<Item = (&Name, u64)> {
         let followers = self.followers.iter();
         followers.map(|(name, follower)| (name, follower.holds().unwrap_or(0)))

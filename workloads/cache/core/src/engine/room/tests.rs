@@ -1,0 +1,187 @@
+//! A cache of 16 MiB that is full, and requests that need much for a moment.
+
+use crate::engine::tests::Client;
+use crate::{Dump, Settings, Slots, change};
+
+const MEMORY: usize = 16 << 20;
+const KIB: usize = 1 << 10;
+const FULL: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
+
+fn empty(journal: bool) -> Client {
+    Client::new(Settings {
+        memory: MEMORY as u64,
+        journal,
+        ..Settings::default()
+    })
+}
+
+/// Sets a key to so many bytes; what the journal said of it.
+fn set(client: &mut Client, key: &str, length: usize) -> Vec<u8> {
+    let (_, out) = client.send([b"set", key.as_bytes(), &vec![b'v'; length]]);
+    assert_eq!(out, b"+OK\r\n");
+    let frames = client.engine.journal().bytes().to_vec();
+    client.engine.journal().clear();
+    frames
+}
+
+/// Writes more than there is room for.
+fn fill(client: &mut Client, prefix: &str) -> Vec<u8> {
+    let frames = (0..MEMORY / 4000).flat_map(|key| set(client, &format!("{prefix}{key}"), 4000));
+    frames.collect()
+}
+
+/// A full cache with a key `a` that is asked for too often to go.
+fn full(journal: bool, length: usize) -> (Client, Vec<u8>) {
+    let mut client = empty(journal);
+    let mut frames = set(&mut client, "a", length);
+    client.ask("touch a a a");
+    frames.extend(fill(&mut client, ""));
+    (client, frames)
+}
+
+fn apply(client: &mut Client, frames: &[u8]) {
+    for frame in change::frames(frames) {
+        client.engine.apply(frame, client.now).unwrap();
+    }
+}
+
+fn used(client: &Client) -> usize {
+    client.engine.ledger().used() as usize
+}
+
+#[test]
+fn keys_go_for_a_long_reply_which_counts_once() {
+    let names = " a".repeat(300);
+    let queued = |request| [vec!["multi"], vec![request; 300], vec!["exec"]].concat();
+    let mget = format!("mget{names}");
+    for requests in [vec![mget.as_str()], queued("get a"), queued("getex a")] {
+        let (mut client, _) = full(false, 10 * KIB);
+        let hits = client.engine.statistics().hits;
+        let replies = requests.iter().map(|request| client.ask(request));
+        let reply = replies.reduce(|_, last| last).unwrap();
+        assert_eq!(reply.matches('v').count(), 3000 * KIB);
+        assert!(used(&client) + reply.len() <= MEMORY, "{}", requests[0]);
+        assert_eq!(client.engine.statistics().hits, hits + 300);
+    }
+}
+
+#[test]
+fn no_key_goes_for_the_longest_value_or_for_what_is_refused() {
+    let (mut client, _) = full(false, 2048 * KIB);
+    assert!(used(&client) + 4096 * KIB <= MEMORY);
+    let keys = client.engine.len(0);
+    assert!(client.ask("get a").len() > 2048 * KIB);
+    client.check(&[
+        ("mget a a a", FULL),
+        ("setrange b 6000000 x", FULL),
+        ("del b", ":1"),
+        (&format!("watch{}", " a".repeat(100_000)), FULL),
+    ]);
+    assert!(client.engine.len(0) + 20 >= keys);
+    client.ask("del a");
+    fill(&mut client, "");
+    assert!(used(&client) + 256 * KIB > MEMORY);
+}
+
+#[test]
+fn a_replica_refuses_the_reply_that_it_has_no_room_for() {
+    let (_, frames) = full(true, 10 * KIB);
+    let mut replica = empty(true);
+    replica.engine.follow(true);
+    apply(&mut replica, &frames);
+    let mget = |count| format!("mget{}", " a".repeat(count));
+    assert_eq!(replica.ask(&mget(300)), FULL);
+    assert!(replica.ask(&mget(40)).len() > 400 * KIB);
+}
+
+#[test]
+fn a_request_writes_a_sixteenth_of_the_memory_and_one_value() {
+    let (mut client, _) = full(true, 300 * KIB);
+    client.ask("multi");
+    for _ in 0..500 {
+        client.ask("copy a b replace");
+    }
+    let reply = client.ask("exec");
+    assert!(reply.starts_with("*500 :1 :1 :1 :1 -OOM"), "{reply}");
+    assert!(client.engine.journal().bytes().len() < MEMORY / 16 + 300 * KIB);
+
+    client.engine.journal().clear();
+    let key = "k".repeat(60_000);
+    let fields: String = (0..1000).map(|field| format!(" {field} 1")).collect();
+    assert!(
+        client
+            .ask(&format!("hset {key}{fields}"))
+            .starts_with("-OOM")
+    );
+    assert!(client.engine.journal().bytes().len() < MEMORY / 16 + 64 * KIB);
+    set(&mut client, "single", MEMORY / 8);
+}
+
+#[test]
+fn what_is_known_to_write_too_much_writes_nothing() {
+    let mut client = empty(true);
+    let value = "v".repeat(600 * KIB);
+    let refused = client.ask(&format!("mset a {value} b {value} c {value}"));
+    assert!(refused.starts_with("-OOM") && refused.contains("sixteenth"));
+    client.check(&[
+        ("multi", "+OK"),
+        (&format!("set a {value}"), "+QUEUED"),
+        (&format!("set b {value}"), "+QUEUED"),
+        ("set c 1", &refused),
+    ]);
+    assert!(client.ask("exec").starts_with("-EXECABORT"));
+    client.check(&[("dbsize", ":0")]);
+}
+
+#[test]
+fn the_names_of_the_keys_that_go_are_told_in_pieces() {
+    let mut client = empty(true);
+    for key in 0..MEMORY / 1000 {
+        set(&mut client, &format!("{key:01000}"), 1);
+    }
+    client.engine.declare(MEMORY as u64 / 4);
+    let mut rounds = 0;
+    while used(&client) > MEMORY {
+        assert!(client.engine.journal().bytes().len() < MEMORY / 32 + 2 * KIB);
+        client.engine.journal().clear();
+        client.engine.settle();
+        rounds += 1;
+    }
+    assert!(rounds > 4);
+}
+
+#[test]
+fn replicas_are_told_which_keys_went_for_those_of_another_shard() {
+    let (mut taker, frames) = full(true, 1);
+    let mut replica = empty(true);
+    replica.engine.follow(true);
+    apply(&mut replica, &frames);
+    let given = fill(&mut empty(true), "given");
+    apply(&mut taker, &given);
+    apply(&mut replica, &given);
+    taker.engine.settle();
+    apply(&mut replica, taker.engine.journal().bytes());
+    assert!(used(&taker) <= MEMORY);
+    assert_eq!(replica.engine.len(0), taker.engine.len(0));
+}
+
+#[test]
+fn a_copy_of_a_slot_of_large_values_comes_in_small_pieces() {
+    let settings = Settings {
+        cluster: true,
+        ..Settings::default()
+    };
+    let [mut primary, mut replica] = [(); 2].map(|()| Client::new(settings.clone()));
+    primary.engine.serve(&Slots::all());
+    for key in 0..200 {
+        set(&mut primary, &format!("{{tag}}{key}"), 100 * KIB);
+    }
+    let (mut dump, mut more) = (Dump::of(&Slots::all()), true);
+    while more {
+        let mut piece = Vec::new();
+        more = primary.engine.dump(&mut dump, 64 * KIB, &mut piece);
+        assert!(piece.len() < 512 * KIB);
+        apply(&mut replica, &piece);
+    }
+    assert_eq!(replica.engine.len(0), 200);
+}
