@@ -55,6 +55,7 @@ mod tests {
                 request: 1024,
                 output: 1024,
             },
+            resident: None,
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),

@@ -23,7 +23,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{self, Government, Place, Shares};
-use crate::data::{self, Limits, Metrics, Options};
+use crate::data::{self, Limits, Metrics, Options, Resident};
 use crate::http::Api;
 use crate::settings::{MemberSettings, Mode};
 use crate::vitals::MemberVitals;
@@ -42,6 +42,8 @@ const PROMISED_MEMBERS: usize = 64;
 /// Connections of clients who speak HTTP, where the process may have eight times as many.
 const MOST_CALLERS: usize = 4096;
 const PARTS: usize = 8;
+/// There is one for so much of the memory: its buffers take a third of that.
+const MEMORY_OF_CALLER: u64 = 128 << 10;
 /// When clients are served no more nobody waits for the group's answers, and it only hands its leadership over.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 /// How long a change of the group may take.
@@ -84,7 +86,8 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         FEW_DESCRIPTORS
     };
     let descriptors = Descriptors::claim();
-    let callers = descriptors.part(settings.max_clients.min(MOST_CALLERS), PARTS);
+    let callers = MOST_CALLERS.min((settings.memory_bytes / MEMORY_OF_CALLER) as usize);
+    let callers = descriptors.part(settings.max_clients.min(callers), PARTS);
     let room = descriptors.clients(promised + callers + FEW_DESCRIPTORS, settings.max_clients)?;
     let faces = Faces::new(tls.clone(), &registry, stop.clone())?;
     let (place, government) = match in_cluster {
@@ -117,6 +120,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             password: password(&settings)?,
         },
         limits,
+        resident: Some(Resident::open().context("/proc must be mounted")?),
         tls: tls.clone(),
         heartbeat: heartbeat.clone(),
         metrics: Metrics::new(&registry)?,

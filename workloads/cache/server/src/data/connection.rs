@@ -24,7 +24,7 @@ const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
 /// Replies of so many bytes are sent before more requests are answered: a pipeline costs no more memory than that.
 const ENOUGH: usize = 256 << 10;
 /// Of the room that a large reply needed so much is kept for the next.
-const KEPT: usize = 2 << 20;
+const KEPT: usize = 2 * ENOUGH;
 /// So much of a session is part of what any connection is reckoned to take.
 const LITTLE: usize = 512;
 /// So much is read of what follows on a WAIT; the rest is left to the socket.
@@ -185,6 +185,7 @@ impl Connection {
         let came = Instant::now();
         let mut begun = came;
         self.client.seen.set(now);
+        shard.look(now);
         let session = &mut *self.client.session.borrow_mut();
         (self.is_behind, self.is_early) = (false, false);
         let mut scouted = 0;

@@ -15,6 +15,7 @@ use tokio::task::spawn_local;
 
 use super::answer::Answer;
 use super::clients::Client;
+use super::outside::{NoRoom, Room};
 use super::shard::Shard;
 use super::{now, requests};
 
@@ -84,9 +85,22 @@ impl Desk<'_> {
             self.barrier = answered.barrier;
         }
         match shard.lend() {
-            Some(mut reply) => Answer::read(&mut reply).unwrap_or(Answer::TooLarge),
-            None => Answer::Error("TRYAGAIN Too many replies wait for their clients".to_owned()),
+            Ok(mut reply) => Answer::read(&mut reply).unwrap_or(Answer::TooLarge),
+            Err(NoRoom(words)) => Answer::Error(words.to_owned()),
         }
+    }
+
+    /// Lets keys go for so many bytes more that another thread is to take; for a stranger none does.
+    ///
+    /// # Errors
+    /// Why not.
+    pub fn widen(&mut self, room: &mut Room, more: usize) -> Result<(), NoRoom> {
+        if self.shard.is_stranger(&self.session) {
+            return Err(NoRoom("NOAUTH Authentication required"));
+        }
+        self.shard.widen(room, more)?;
+        self.shard.make_room();
+        Ok(())
     }
 
     /// The same, of words.
@@ -121,6 +135,7 @@ impl Errands {
                 let barrier = desk.barrier;
                 let seconds = begun.elapsed().as_secs_f64();
                 desk.shard.metrics.seconds.observe(seconds);
+                desk.shard.look(desk.now);
                 desk.shard.make_room();
                 (told, barrier)
             };

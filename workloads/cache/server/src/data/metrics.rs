@@ -132,7 +132,11 @@ impl Metrics {
         for (part, bytes) in [
             ("entries", ledger.entries),
             ("index", ledger.index),
-            ("connections", ledger.declared),
+            ("program", report.program),
+            (
+                "connections",
+                ledger.declared.saturating_sub(report.program),
+            ),
         ] {
             self.used.with_label_values(&[part]).set(bytes as i64);
         }

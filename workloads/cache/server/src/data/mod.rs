@@ -8,7 +8,9 @@ mod connection;
 mod door;
 mod information;
 mod metrics;
+mod outside;
 mod requests;
+mod resident;
 mod shard;
 mod shell;
 #[cfg(test)]
@@ -40,6 +42,8 @@ use tokio_util::sync::CancellationToken;
 pub use answer::Answer;
 pub use door::{Desk, Door, Errands, Lost, open};
 pub use metrics::Metrics;
+pub use outside::{NoRoom, Room};
+pub use resident::Resident;
 
 use crate::cluster::Place;
 use connection::Connection;
@@ -62,6 +66,8 @@ pub struct Options {
     pub engine: quorate_cache_core::Settings,
     /// What clients may take.
     pub limits: Limits,
+    /// What the process takes; none where it is not the member's alone.
+    pub resident: Option<Resident>,
     /// With certificates clients speak TLS.
     pub tls: Option<Arc<Tls>>,
     /// Touched as long as the thread moves.
@@ -98,6 +104,8 @@ pub struct Report {
     pub hot_keys: u64,
     /// How many clients are connected.
     pub clients: u64,
+    /// What the process takes for itself, of what is declared.
+    pub program: u64,
 }
 
 impl Report {
@@ -170,10 +178,12 @@ async fn serve(
         tls,
         heartbeat,
         limits,
+        resident,
         engine,
         metrics,
     } = options;
-    let shard = Shard::new(engine, limits, address, metrics);
+    let mut shard = Shard::new(engine, limits, address, metrics);
+    shard.outside.resident = resident;
     let shard = Rc::new(RefCell::new(shard));
     let left = place.map(|place| cluster::take(&shard, place, tls.clone()));
     let errands = spawn_local(errands.run(Rc::clone(&shard)));

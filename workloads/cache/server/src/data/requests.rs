@@ -43,6 +43,7 @@ pub fn answer(
     }
     let began = shard.output.len();
     let mut answered = Answered::default();
+    let mut overflows = false;
     // The engine keeps to that by itself.
     let mut is_silent = session.is_silent();
     let is_judged = length > shard.limits.key || shard.seat.is_some();
@@ -58,6 +59,7 @@ pub fn answer(
         match shard.engine.execute(session, args, now, &mut shard.output) {
             Outcome::Done => is_silent = false,
             Outcome::Close => (answered.ends, is_silent) = (true, false),
+            Outcome::Overflow => overflows = true,
             Outcome::Elsewhere { slot } => elsewhere(shard, session, slot),
             Outcome::Shell(command) => shell::answer(shard, command, client, session, args, now),
             Outcome::Wait(wait) => answered.waits = Some(wait),
@@ -80,7 +82,11 @@ pub fn answer(
     if shard.output.get(began) == Some(&b'-') {
         shard.metrics.count_error(&shard.output[began..]);
     }
-    if shard.output.len() - began > shard.limits.output {
+    if answered.wrote {
+        // The backlog has grown.
+        shard.make_room();
+    }
+    if overflows || shard.output.len() - began > shard.limits.output {
         shard.output.truncate(began);
         shard.metrics.overflowed.inc();
         answered.ends = true;

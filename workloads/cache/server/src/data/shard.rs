@@ -1,26 +1,18 @@
 //! What the connections of the data thread share: the engine, and buffers that only who is being answered needs.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 
-use bytes::Bytes;
 use quorate_cache_core::{DATABASES, Engine, Millis, Scout, Session, Settings};
 use quorate_resp::Reply;
 
 use super::clients::Clients;
+use super::outside::{CONNECTION, Outside, PART_OF_CONNECTIONS};
 use super::{Limits, Metrics, Report};
 use crate::cluster::Seat;
 
 /// What is read at once.
-const SCRATCH: usize = 64 << 10;
-/// What a connection takes that is idle: its task, and the kernel's part is not ours.
-const CONNECTION: usize = 2 << 10;
-/// So much of the memory connections may take; beyond it they lose what they wait for, and the keys stay.
-const PART_OF_CONNECTIONS: u64 = 4;
-/// So much more than the engine knows of may be held until the next tick.
-const UNDECLARED: u64 = 1 << 20;
+pub const SCRATCH: usize = 64 << 10;
 
 pub struct Shard {
     pub engine: Engine,
@@ -37,29 +29,8 @@ pub struct Shard {
     /// Replies to it.
     pub output: Vec<u8>,
     pub limits: Limits,
+    pub outside: Outside,
     has_password: bool,
-    /// What the buffers of all connections take.
-    held: usize,
-    /// What replies take that other threads have.
-    lent: Arc<AtomicUsize>,
-}
-
-/// See [`Shard::lend`].
-struct Lent {
-    bytes: Vec<u8>,
-    of: Arc<AtomicUsize>,
-}
-
-impl AsRef<[u8]> for Lent {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl Drop for Lent {
-    fn drop(&mut self) {
-        self.of.fetch_sub(self.bytes.len(), Relaxed);
-    }
 }
 
 impl Shard {
@@ -69,6 +40,7 @@ impl Shard {
         let room = (engine.memory / PART_OF_CONNECTIONS) as usize;
         let limits = Limits {
             output: limits.output.min(room),
+            clients: limits.clients.min(room / CONNECTION),
             ..limits
         };
         let mut engine = Engine::new(engine);
@@ -86,8 +58,7 @@ impl Shard {
             scratch: vec![0; SCRATCH],
             output: Vec::new(),
             limits,
-            held: 0,
-            lent: Arc::default(),
+            outside: Outside::default(),
         }
     }
 
@@ -128,56 +99,9 @@ impl Shard {
         Reply::new(&mut self.output, session.version)
     }
 
-    /// A connection's buffers take so much now, and took `before`. False when that is too much.
-    pub fn hold(&mut self, before: &mut usize, now: usize) -> bool {
-        let held = self.held - *before + now;
-        if now > *before && !self.has_room(now - *before) {
-            self.held -= std::mem::take(before);
-            return false;
-        }
-        (self.held, *before) = (held, now);
-        self.make_room();
-        true
-    }
-
-    /// Hands the output to another thread. It counts as a connection's until it is dropped there; none if that is too much.
-    pub fn lend(&mut self) -> Option<Bytes> {
-        let bytes = std::mem::take(&mut self.output);
-        if bytes.len() <= CONNECTION {
-            return Some(bytes.into());
-        }
-        self.has_room(bytes.len()).then(|| {
-            self.lent.fetch_add(bytes.len(), Relaxed);
-            let of = Arc::clone(&self.lent);
-            Bytes::from_owner(Lent { bytes, of })
-        })
-    }
-
-    fn has_room(&self, more: usize) -> bool {
-        let held = self.held + self.lent.load(Relaxed) + more;
-        held as u64 <= self.engine.ledger().budget / PART_OF_CONNECTIONS
-    }
-
-    /// What is held of the budget outside the engine.
-    fn outside(&self) -> u64 {
-        let connections = self.held + self.lent.load(Relaxed) + self.clients.len() * CONNECTION;
-        let backlog = self.seat.as_ref().map_or(0, |seat| seat.node().held());
-        (connections + SCRATCH) as u64 + backlog
-    }
-
-    /// Lets keys go for what has grown much: by the next tick connections may have taken all of their part.
-    pub fn make_room(&mut self) {
-        if self.outside() > self.engine.ledger().declared + UNDECLARED {
-            self.engine.declare(self.outside());
-            if let Some(seat) = &mut self.seat {
-                seat.executed(&mut self.engine, super::now());
-            }
-        }
-    }
-
     /// Expires what is due. When it wants to be called next.
     pub fn tick(&mut self, now: Millis) -> Millis {
-        self.engine.declare(self.outside());
+        self.declare(now);
         let next = self.engine.tick(now);
         if let Some(seat) = &mut self.seat {
             seat.executed(&mut self.engine, now);
@@ -194,6 +118,7 @@ impl Shard {
                 .sum(),
             hot_keys: self.engine.count_hot_keys() as u64,
             clients: self.clients.len() as u64,
+            program: self.outside.program(),
         };
         self.metrics.publish(&report);
         report

@@ -48,6 +48,7 @@ impl Member {
                 ..quorate_cache_core::Settings::default()
             },
             limits,
+            resident: None,
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use quorate_node::http::admission::Held;
 use quorate_node::http::base64::Base64;
-use quorate_node::http::body::{self, Object, object};
+use quorate_node::http::body::{Object, object};
 use quorate_node::http::keys::check_key;
 use quorate_node::http::parameters::Parameters;
 use quorate_node::http::problem::{Refusal, bad_request, internal, too_large};
@@ -19,13 +19,18 @@ use quorate_resp::Request;
 use quorate_wire::Problem;
 use serde::{Deserialize, Serialize};
 
+use super::Api;
+use super::body::Bounds;
 use super::keys::{Found, KEYS, write};
 use super::refused::{Refused, Stop, checked, no_such_key};
-use super::{Api, PATIENCE};
-use crate::data::{Answer, Desk};
+use crate::data::{Answer, Desk, Room};
 
 /// The data thread answers nobody else meanwhile.
 const MAX_OPERATIONS: usize = 1000;
+/// A value that is read is there in base64 twice, for a moment: by itself, and in the answer.
+const COPIES_OF_VALUE: usize = 3;
+/// The answer tells where a key of another member is, four times on its way and with three bytes for each of the key's.
+const COPIES_OF_KEY: usize = 12;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -114,18 +119,27 @@ pub async fn batch(
     body: Body,
 ) -> Result<Response, Refused> {
     Parameters::of(&uri, &[])?;
-    let (limit, limit_name) = (api.limits.request, "limits.maxRequestBytes");
+    let bounds = Bounds {
+        limit: api.limits.request,
+        name: "limits.maxRequestBytes",
+        // As it came, decoded, and in commands.
+        copies: 3,
+    };
     let admission = &api.admission;
-    let mut admitted = admission.admit(&held, &headers, limit, "body", limit_name)?;
-    let bytes = body::read(body, PATIENCE, limit, limit_name).await?;
+    let mut admitted = admission.admit(&held, &headers, bounds.limit, "body", bounds.name)?;
+    let (bytes, mut room) = api.read((&uri, &headers), body, bounds).await?;
     admitted.shrink(bytes.len());
     let operations = api.operations(&bytes)?;
     drop(bytes);
     let keys: Vec<Bytes> = operations.iter().map(|one| one.key.clone()).collect();
     // In base64 and with all around them they fit into what is admitted of answers.
-    let room = api.limits.output.min(api.limits.request / 2);
-    let errand = move |desk: &mut Desk<'_>| Ok(carry_out(desk, &operations, room));
-    let came = api.run(&uri, &headers, errand).await?;
+    let most = api.limits.output.min(api.limits.request / 2);
+    let of_keys = COPIES_OF_KEY * keys.iter().map(Bytes::len).sum::<usize>();
+    let errand = move |desk: &mut Desk<'_>| {
+        desk.widen(&mut room, of_keys)?;
+        Ok((carry_out(desk, &operations, most, &mut room), room))
+    };
+    let (came, room) = api.run(&uri, &headers, errand).await?;
     let results = keys.iter().zip(came).map(|(key, came)| match came {
         Ok(result) => result,
         Err(stop) => ResultBody::refused(api.refused(stop, &path(key))),
@@ -133,7 +147,7 @@ pub async fn batch(
     let results = results.collect();
     let json = serde_json::to_vec(&BatchAnswer { results });
     let json = json.map_err(|_| internal("The answer cannot be written."))?;
-    let body = admission.answer(&held, json.into())?;
+    let body = admission.answer(&held, room.around(json))?;
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }
 
@@ -143,20 +157,22 @@ fn path(key: &[u8]) -> Uri {
     format!("{KEYS}{key}").parse().unwrap_or_default()
 }
 
-/// One after the other; values are read as long as they fit into `room`.
+/// One after the other; values are read as long as they are no more than `most`, and there is room.
 fn carry_out(
     desk: &mut Desk<'_>,
     operations: &[Operation],
-    mut room: usize,
+    mut most: usize,
+    room: &mut Room,
 ) -> Vec<Result<ResultBody, Stop>> {
     let one = |operation: &Operation| -> Result<ResultBody, Stop> {
         let Some(request) = &operation.request else {
             let found = Found::read(desk, &operation.key, None)?;
             let value = found.value.ok_or_else(|| Stop::Refused(no_such_key()))?;
-            let left = room.checked_sub(value.len());
+            let left = most.checked_sub(value.len());
             let answer =
                 "limits.maxOutputBytes, and half of limits.maxRequestBytes, of the whole answer";
-            room = left.ok_or_else(|| Stop::Refused(too_large("value", answer, room)))?;
+            most = left.ok_or_else(|| Stop::Refused(too_large("value", answer, most)))?;
+            desk.widen(room, COPIES_OF_VALUE * value.len())?;
             return Ok(ResultBody {
                 value: Some(Base64(value)),
                 ttl_ms: found.ttl,
@@ -174,11 +190,18 @@ fn carry_out(
 impl Api {
     /// Reads a batch; whatever is wrong is named by its place in the body.
     fn operations(&self, bytes: &[u8]) -> Result<Vec<Operation>, Refusal> {
-        let body: BatchBody = object(bytes)?;
-        let length = body.operations.len();
-        if !(1..=MAX_OPERATIONS).contains(&length) {
+        let miscounted = |length: usize| {
             let words = format!("There are {length}; there may be 1 to {MAX_OPERATIONS}.");
-            return Err(bad_request("operations", words));
+            bad_request("operations", words)
+        };
+        // Each is two objects. They are counted first, since read they take several times their bytes.
+        let length = bytes.iter().filter(|byte| **byte == b'{').count() / 2;
+        if length > MAX_OPERATIONS {
+            return Err(miscounted(length));
+        }
+        let body: BatchBody = object(bytes)?;
+        if body.operations.is_empty() {
+            return Err(miscounted(0));
         }
         let operations = (0..).zip(body.operations);
         operations

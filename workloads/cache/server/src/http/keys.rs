@@ -9,7 +9,6 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use quorate_node::http::admission::Held;
-use quorate_node::http::body;
 use quorate_node::http::keys::key;
 use quorate_node::http::parameters::Parameters;
 use quorate_node::http::problem::{Refusal, bad_request, internal};
@@ -17,8 +16,9 @@ use quorate_node::http::tags::{Conditions, Judgement};
 use quorate_resp::Request;
 use siphasher::sip128::SipHasher13;
 
+use super::body::Bounds;
 use super::refused::{Refused, Stop, checked, no_such_key};
-use super::{Api, PATIENCE, millis};
+use super::{Api, millis};
 use crate::data::{Answer, Desk};
 
 /// What stands before a key in a path.
@@ -82,15 +82,21 @@ pub async fn put(
     let parameters = Parameters::of(&uri, &[TTL_MS, TOKEN])?;
     let (ttl, token) = (millis(&parameters, TTL_MS)?, parameters.bytes(TOKEN));
     let conditions = Conditions::of(&headers)?;
-    let (limit, limit_name) = (api.limits.value, "limits.maxValueBytes");
+    let bounds = Bounds {
+        limit: api.limits.value,
+        name: "limits.maxValueBytes",
+        // As it came, and in a command.
+        copies: 2,
+    };
     let admission = &api.admission;
-    let mut admitted = admission.admit(&held, &headers, limit, "body", limit_name)?;
-    let value = body::read(body, PATIENCE, limit, limit_name).await?;
+    let mut admitted = admission.admit(&held, &headers, bounds.limit, "body", bounds.name)?;
+    let (value, room) = api.read((&uri, &headers), body, bounds).await?;
     admitted.shrink(value.len());
     let request = write(&key, &value, ttl, token.as_deref());
     let tag = tag(&value);
     drop(value);
     let errand = move |desk: &mut Desk<'_>| {
+        let _room = room;
         judge(desk, &key, &conditions)?;
         checked(desk.ask(&request))
     };

@@ -1,6 +1,7 @@
 //! The keys over plain HTTP, for whoever has no client of Redis: each request does what commands do, on the data thread.
 
 mod batch;
+mod body;
 mod keys;
 mod look;
 mod refused;

@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use quorate_node::http::problem::Refusal;
 
 use super::Api;
-use crate::data::Answer;
+use crate::data::{Answer, NoRoom};
 
 /// Slots change hands, and primaries their office, within this.
 const SOON: std::time::Duration = std::time::Duration::from_secs(1);
@@ -20,6 +20,12 @@ pub enum Stop {
     Failed(HeaderName),
     /// Anything else.
     Refused(Refusal),
+}
+
+impl From<NoRoom> for Stop {
+    fn from(NoRoom(words): NoRoom) -> Self {
+        Self::Error(words.to_owned())
+    }
 }
 
 /// An answer that is not an error.

@@ -23,6 +23,7 @@ const LIMITS: Limits = Limits {
 
 struct Member {
     routes: Router,
+    door: Door,
     running: Running,
     stop: CancellationToken,
 }
@@ -39,15 +40,17 @@ impl Member {
                 ..quorate_cache_core::Settings::default()
             },
             limits: LIMITS,
+            resident: None,
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),
         };
         let stop = CancellationToken::new();
         let running = start(listener, options, stop.clone()).unwrap();
-        let api = Api::new(door, None, LIMITS, ("http", 7070));
+        let api = Api::new(door.clone(), None, LIMITS, ("http", 7070));
         Self {
             routes: api.routes(),
+            door,
             running,
             stop,
         }
@@ -77,7 +80,7 @@ impl Member {
 
     async fn stop(self) {
         self.stop.cancel();
-        drop(self.routes);
+        drop((self.routes, self.door));
         self.running.ended().await.unwrap();
     }
 }
@@ -207,6 +210,26 @@ async fn what_is_wrong_is_named() {
     }
     let large = "x".repeat(LIMITS.value + 1);
     assert_eq!(member.status("PUT", "/cache/a", &[], &large).await, 413);
+    member.stop().await;
+}
+
+#[tokio::test]
+async fn a_body_is_read_only_where_there_is_room_for_its_copies() {
+    let member = Member::start(None).await;
+    let less = |desk: &mut Desk<'_>| desk.say([b"CONFIG", b"SET", b"maxmemory", b"4mb"]);
+    member.door.run(less).await.unwrap();
+    for (length, status) in [(600 << 10, 507), (500 << 10, 204), (500 << 10, 204)] {
+        let body = "x".repeat(length);
+        assert_eq!(member.status("PUT", "/cache/a", &[], &body).await, status);
+    }
+    let get = json!({ "get": { "key": "YQ==" } });
+    let batch = |count| json!({ "operations": vec![&get; count] }).to_string();
+    let answer = member.ask("POST", "/cache:batch", &[], &batch(1)).await;
+    assert_eq!(document(answer).await["results"][0]["status"], 507);
+    for count in [0, 1001] {
+        let answer = member.ask("POST", "/cache:batch", &[], &batch(count)).await;
+        assert_eq!(document(answer).await["field"], "operations");
+    }
     member.stop().await;
 }
 

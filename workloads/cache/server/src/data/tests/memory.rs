@@ -32,7 +32,7 @@ fn replies_that_other_threads_have_count_until_they_are_dropped() {
         lent
     };
     let first = lend().unwrap();
-    assert!(lend().is_none());
+    assert!(lend().is_err());
     drop(first);
-    assert!(lend().is_some());
+    assert!(lend().is_ok());
 }
