@@ -166,7 +166,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "memory",
-        about: "members of a cache under four loads for half an hour: none takes more than it was given",
+        about: "members of a cache under six loads for half an hour: none takes more than it was given",
         steps: &[
             BINARIES,
             Cargo(

@@ -1,6 +1,6 @@
-//! A member takes no more memory than it was given, whatever comes: four members, each under a load that others fell to.
+//! A member takes no more memory than it was given, whatever comes: several members, each under a load that others fell to.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -12,11 +12,12 @@ use serde_json::json;
 use super::{Cache, KIND};
 use crate::turn::turn;
 
-const MEGABYTES: u64 = 384;
-/// Beyond the budget a member may take a tenth of it: its program, and what a moment needs.
+/// Of a small budget the program is a large part, and a tenth is little.
+const MEGABYTES: u64 = 64;
+/// Beyond the budget a member may take a tenth of it.
 const MOST_PERCENT: u64 = 110;
 /// A round writes so much, or connects so often.
-const ROUND: usize = 32 << 20;
+const ROUND: usize = 8 << 20;
 const CONNECTIONS: usize = 500;
 /// So many rounds write more than the budget.
 const ROUNDS: usize = 14;
@@ -28,7 +29,7 @@ const BATCH: usize = 256 << 10;
 /// What clients do in a round.
 type Round = fn(address: &str, number: usize, rng: &mut Rng) -> Result<()>;
 
-const LOADS: [(&str, Round); 4] = [
+const LOADS: [(&str, Round); 6] = [
     (
         "values that grow from 64 B to 4 KiB",
         |address, number, _| {
@@ -64,6 +65,28 @@ const LOADS: [(&str, Round); 4] = [
         }
         Ok(())
     }),
+    ("long replies", |address, _, _| {
+        let mut client = Client::open(address)?;
+        client.set([1024; ROUND / 1024])?;
+        ensure!(client.ask("SETRANGE a 99999 v")? == ":100000");
+        // It is asked for too often to go.
+        client.ask("TOUCH a a a")?;
+        client.ask(&format!("MGET{}", " a".repeat(150)))?;
+        let length = 150 * ("$100000\r\n\r\n".len() as u64 + 100_000);
+        let read = std::io::copy(&mut client.0.take(length), &mut std::io::sink())?;
+        ensure!(read == length);
+        Ok(())
+    }),
+    ("bodies of HTTP", |address, _, _| {
+        Client::open(address)?.set([1024; ROUND / 1024])?;
+        let mut client = Client::open(&address.replace(":6379", ":7070"))?;
+        let length = 6 << 20;
+        let head = format!("PUT /cache/a HTTP/1.1\r\nHost: {address}\r\nContent-Length: {length}");
+        write!(client.0.get_mut(), "{head}\r\n\r\n{}", "v".repeat(length))?;
+        let answer = client.line()?;
+        ensure!(answer.contains(" 204 "), "{answer}");
+        Ok(())
+    }),
 ];
 
 struct Client(BufReader<TcpStream>);
@@ -71,6 +94,20 @@ struct Client(BufReader<TcpStream>);
 impl Client {
     fn open(address: &str) -> Result<Self> {
         Ok(Self(BufReader::new(TcpStream::connect(address)?)))
+    }
+
+    /// The first line of the reply.
+    fn ask(&mut self, request: &str) -> Result<String> {
+        self.0
+            .get_mut()
+            .write_all(format!("{request}\r\n").as_bytes())?;
+        self.line()
+    }
+
+    fn line(&mut self) -> Result<String> {
+        let mut line = String::new();
+        self.0.read_line(&mut line)?;
+        Ok(line.trim_end().to_owned())
     }
 
     /// Sets some keys to values of these sizes.
@@ -93,10 +130,9 @@ impl Client {
         self.0.get_mut().write_all(request)?;
         request.clear();
         for _ in 0..std::mem::take(sent) {
-            let mut answer = String::new();
-            self.0.read_line(&mut answer)?;
+            let answer = self.line()?;
             // It may refuse what it has no room for.
-            let is_known = answer == "+OK\r\n" || answer.starts_with("-OOM");
+            let is_known = answer == "+OK" || answer.starts_with("-OOM");
             ensure!(is_known, "{answer:?}");
         }
         Ok(())
@@ -141,6 +177,8 @@ fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
 #[test]
 #[ignore = "it moves gigabytes: make soak PART=processes"]
 fn what_waits_for_replicas_is_part_of_the_memory() -> Result<()> {
+    // Its clients have more under way than a quarter of the small budget.
+    const MEGABYTES: u64 = 384;
     let _turn = turn();
     let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": format!("{MEGABYTES}Mi") });
     let cache = Cache::of(&spec, tempfile::tempdir()?)?;
@@ -151,6 +189,22 @@ fn what_waits_for_replicas_is_part_of_the_memory() -> Result<()> {
         let said = cache.paste(&[&load])?;
         ensure!(said.contains("\"SET\""), "{said}");
     }
+    let mut client = Client::open(&format!("{host}:6379"))?;
+    ensure!(client.ask("SETRANGE {tag}a 999999 v")? == ":1000000");
+    client.ask("TOUCH {tag}a {tag}a")?;
+    client.ask("MULTI")?;
+    for _ in 0..500 {
+        client.ask("COPY {tag}a {tag}b REPLACE")?;
+    }
+    ensure!(client.ask("EXEC")? == "*500");
+    let replies = (0..500)
+        .map(|_| client.line())
+        .collect::<Result<Vec<_>>>()?;
+    ensure!(
+        replies[0] == ":1" && replies[499].starts_with("-OOM"),
+        "{replies:?}"
+    );
+    ensure!(client.ask("WAIT 2 60000")? == ":2");
     for member in cache.up.members()? {
         let most = most_megabytes(member.pid)?;
         println!("cache: {}: {most} MB at most, of {MEGABYTES}", member.name);

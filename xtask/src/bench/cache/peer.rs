@@ -33,6 +33,9 @@ impl Peer {
                 "127.0.79.1:6379",
                 "redis",
                 &[
+                    // As the operator starts it.
+                    "env",
+                    "MALLOC_MMAP_THRESHOLD_=65536",
                     ours,
                     "--cluster",
                     "bench",
