@@ -35,4 +35,6 @@ quorate_planted::bugs! {
     DamageIsCutOff,
     /// What cannot be read stays in use, and in sync.
     LivesWithDamage,
+    /// A reader for whom the rest of a segment is too much goes on with the next one.
+    SkipsAtSegmentEnd,
 }

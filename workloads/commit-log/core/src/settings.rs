@@ -9,13 +9,53 @@ use crate::log::Retention;
 pub const REPLICAS: i32 = 3;
 
 /// What Kafka lets people choose and is always so here. Who asks for just that has what he wants.
-pub const ALWAYS: [(&str, &str); 5] = [
+pub const ALWAYS: [(&str, &str); 3] = [
     ("compression.type", "producer"),
-    ("message.timestamp.type", "CreateTime"),
     ("preallocate", "false"),
     ("unclean.leader.election.enable", "false"),
-    ("flush.messages", "1"),
 ];
+
+/// A setting that is either as usual or has one other value.
+pub struct Switch {
+    name: &'static str,
+    usual: &'static str,
+    other: &'static str,
+}
+
+/// Nobody waits for a disk. It has the name and the value that say so in Kafka, whose tools refuse names that they do not know.
+pub const UNFLUSHED: Switch = Switch {
+    name: "flush.messages",
+    usual: "1",
+    other: "9223372036854775807",
+};
+
+/// Records have the time at which they were appended.
+pub const APPEND_TIME: Switch = Switch {
+    name: "message.timestamp.type",
+    usual: "CreateTime",
+    other: "LogAppendTime",
+};
+
+impl Switch {
+    /// Whether the last word of these settings is the other value.
+    pub fn is_on(&self, settings: &[NewSetting]) -> bool {
+        let said = settings.iter().filter(|one| one.name == self.name);
+        said.filter_map(|one| one.value.as_deref()).next_back() == Some(self.other)
+    }
+
+    fn read(&self, value: &str) -> Result<bool, String> {
+        let Self { name, usual, other } = *self;
+        match value == usual || value == other {
+            true => Ok(value == other),
+            false => Err(format!("{name}={value}: must be {usual} or {other}")),
+        }
+    }
+
+    fn told(&self, is_on: bool) -> (&'static str, String) {
+        let value = if is_on { self.other } else { self.usual };
+        (self.name, value.into())
+    }
+}
 
 /// What a broker is told once.
 #[derive(Clone, Debug)]
@@ -71,6 +111,10 @@ pub struct TopicSettings {
     pub max_message_bytes: usize,
     /// With fewer replicas in sync nothing is acknowledged; a topic with fewer replicas needs them all.
     pub least_in_sync: i32,
+    /// Whether a replica has a record when it has written it, flushed or not.
+    pub is_unflushed: bool,
+    /// Whether records get the time at which they are appended.
+    pub has_append_time: bool,
 }
 
 impl Settings {
@@ -90,6 +134,8 @@ impl Default for TopicSettings {
             segment_bytes: 128 << 20,
             max_message_bytes: (1 << 20) + 12,
             least_in_sync: 2,
+            is_unflushed: false,
+            has_append_time: false,
         }
     }
 }
@@ -104,7 +150,7 @@ impl TopicSettings {
     }
 
     /// All of them by the names that topics have for them.
-    pub fn told(&self) -> [(&'static str, String); 7] {
+    pub fn told(&self) -> [(&'static str, String); 9] {
         let or_all = |number: Option<i64>| number.unwrap_or(-1).to_string();
         let policies = [("compact", self.compacts), ("delete", self.deletes)];
         let policies = policies.into_iter().filter(|(_, has_it)| *has_it);
@@ -113,7 +159,9 @@ impl TopicSettings {
         [
             ("cleanup.policy", policies.join(",")),
             ("delete.retention.ms", self.delete_retention.to_string()),
+            UNFLUSHED.told(self.is_unflushed),
             ("max.message.bytes", self.max_message_bytes.to_string()),
+            APPEND_TIME.told(self.has_append_time),
             ("min.insync.replicas", self.least_in_sync.to_string()),
             ("retention.bytes", or_all(bytes)),
             ("retention.ms", or_all(self.retention.age)),
@@ -154,6 +202,10 @@ impl TopicSettings {
                     with.deletes = policies.contains(&"delete");
                     with.compacts = policies.contains(&"compact");
                 }
+                name if name == UNFLUSHED.name => with.is_unflushed = UNFLUSHED.read(value)?,
+                name if name == APPEND_TIME.name => {
+                    with.has_append_time = APPEND_TIME.read(value)?
+                }
                 other => match ALWAYS.iter().find(|(known, _)| *known == other) {
                     Some((_, always)) if *always == value.as_str() => {}
                     Some((_, always)) => {
@@ -162,7 +214,7 @@ impl TopicSettings {
                     None => {
                         return Err(format!(
                             "{name} is not known here; retention.ms, retention.bytes, segment.bytes, max.message.bytes, \
-                             min.insync.replicas, cleanup.policy and delete.retention.ms are"
+                             min.insync.replicas, cleanup.policy, delete.retention.ms, flush.messages and message.timestamp.type are"
                         ));
                     }
                 },
@@ -206,12 +258,14 @@ mod tests {
             ("segment.bytes", "much"),
             ("cleanup.policy", "compost"),
             ("delete.retention.ms", "-1"),
+            ("flush.messages", "10"),
+            ("message.timestamp.type", "Now"),
             ("compression", "x"),
         ] {
             assert!(with(name, value).unwrap_err().contains(name));
         }
         for (name, value) in compacted.told() {
-            assert_eq!(with(name, &value).unwrap().told().len(), 7, "{name}");
+            assert_eq!(with(name, &value).unwrap().told().len(), 9, "{name}");
         }
     }
 }

@@ -40,6 +40,10 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
 /// A partition has its last segment open twice, and a note beside it.
 const DESCRIPTORS_OF_PARTITION: usize = 3;
+/// All connections together may hold so many of the longest requests and answers.
+const HELD: usize = 4;
+/// However short these are, there may be many.
+const LEAST_HELD: usize = 64 << 20;
 
 /// Runs the member until it is told to stop.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
@@ -80,6 +84,8 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let options = Options {
         max_clients: room,
         max_request_bytes: settings.max_request_bytes,
+        max_held_bytes: LEAST_HELD
+            .max(HELD * (settings.max_request_bytes + settings.max_fetch_bytes)),
         tls: tls.clone(),
         heartbeat: heartbeat.clone(),
         metrics: Metrics::new(&registry)?,

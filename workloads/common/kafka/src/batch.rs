@@ -18,7 +18,7 @@
 use bytes::{Buf, BufMut};
 
 use crate::reader::Malformed;
-use crate::records::{Record, records};
+use crate::records::{Origin, Record, records};
 
 /// The producer's id in a batch of a producer that has none.
 pub const NO_PRODUCER: i64 = -1;
@@ -28,6 +28,9 @@ const MAGIC: i8 = 2;
 const UNCOUNTED: usize = 12;
 const CHECKED: usize = 21;
 pub(crate) const COMPRESSION: i16 = 0b111;
+/// The last of the codecs: zstd.
+const LAST_CODEC: i16 = 4;
+const APPEND_TIME: i16 = 1 << 3;
 const TRANSACTIONAL: i16 = 1 << 4;
 const CONTROL: i16 = 1 << 5;
 
@@ -146,6 +149,20 @@ impl BatchHead {
         self.attributes & COMPRESSION != 0
     }
 
+    /// The time of all its records, if a broker has said it.
+    #[must_use]
+    pub fn append_time(&self) -> Option<i64> {
+        (self.attributes & APPEND_TIME != 0).then_some(self.newest_timestamp)
+    }
+
+    pub(crate) fn origin(&self) -> Origin {
+        Origin {
+            offset: self.base_offset,
+            timestamp: self.base_timestamp,
+            append_time: self.append_time(),
+        }
+    }
+
     /// Whether it is part of a transaction.
     #[must_use]
     pub fn is_transactional(&self) -> bool {
@@ -200,7 +217,48 @@ impl<'a> Batch<'a> {
             true => &[],
             false => &self.bytes[BatchHead::BYTES..],
         };
-        records(readable, self.head.base_offset, self.head.base_timestamp)
+        records(readable, self.head.origin())
+    }
+
+    /// Whether a producer can have made it: it has as many records as it says, one offset after the other. Of compressed ones only the
+    /// codec is looked at.
+    #[must_use]
+    pub fn is_sound(&self) -> bool {
+        let head = &self.head;
+        let mut offsets = head.base_offset..=head.last_offset();
+        let follows = |record: Result<Record<'_>, _>| {
+            record.is_ok_and(|record| offsets.next() == Some(record.offset))
+        };
+        let has_all = match head.attributes & COMPRESSION {
+            0 => self.records().all(follows) && offsets.is_empty(),
+            codec => codec <= LAST_CODEC,
+        };
+        has_all && i64::from(head.count) == i64::from(head.last_delta) + 1
+    }
+
+    /// The same, whose head tells this of its newest record.
+    #[must_use]
+    pub fn with_newest(&self, newest_timestamp: i64) -> Vec<u8> {
+        self.under(&BatchHead {
+            newest_timestamp,
+            ..self.head
+        })
+    }
+
+    /// The same, all of whose records count as made when they were appended.
+    #[must_use]
+    pub fn appended_at(&self, newest_timestamp: i64) -> Vec<u8> {
+        self.under(&BatchHead {
+            attributes: self.head.attributes | APPEND_TIME,
+            newest_timestamp,
+            ..self.head
+        })
+    }
+
+    fn under(&self, head: &BatchHead) -> Vec<u8> {
+        let mut bytes = self.bytes.to_vec();
+        seal(&mut bytes, head);
+        bytes
     }
 }
 

@@ -6,6 +6,7 @@ use crate::apis::OffsetTopic;
 use crate::reader::{Malformed, Reader};
 use crate::value::Value;
 use crate::version::Version;
+use crate::writer::Writer;
 use bytes::Bytes;
 
 /// What a group of consumers says that it is for.
@@ -48,6 +49,26 @@ pub fn shared(part: &Bytes) -> BTreeSet<(String, i32)> {
         partitions.map(move |index| (topic.name.clone(), index))
     });
     partitions.collect()
+}
+
+/// What a member tells when it comes, who wants to read these topics.
+#[must_use]
+pub fn subscription(topics: Vec<String>) -> Bytes {
+    write(&Subscription { format: 0, topics })
+}
+
+/// The part of a member that is to read these partitions.
+#[must_use]
+pub fn share(topics: Vec<OffsetTopic>) -> Bytes {
+    write(&Share { format: 0, topics })
+}
+
+fn write(value: &impl Value) -> Bytes {
+    let mut writer = Writer::default();
+    value.write(&mut writer, FORMAT);
+    // What an assignor may add: nothing.
+    None::<Bytes>.write(&mut writer, FORMAT);
+    writer.content().into()
 }
 
 /// Newer clients add to the end.

@@ -27,7 +27,7 @@ mod writer;
 
 pub use batch::{BadBatch, Batch, BatchHead, NO_PRODUCER};
 pub use compose::{NewRecord, Stamp, batch_of};
-pub use consumer::{CONSUMERS, shared, subscribed};
+pub use consumer::{CONSUMERS, share, shared, subscribed, subscription};
 pub use error::ErrorCode;
 pub use frame::{Request, RequestHead, answer, call, read_answer, read_request};
 pub use prune::Pruned;

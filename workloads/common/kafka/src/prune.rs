@@ -70,10 +70,10 @@ impl Batch<'_> {
         let Some(records) = unpacked else {
             return false;
         };
-        let (mut rest, head) = (&records[..], &self.head);
+        let (mut rest, origin) = (&records[..], self.head.origin());
         while !rest.is_empty() {
             let before = rest;
-            let Ok(record) = take_record(&mut rest, head.base_offset, head.base_timestamp) else {
+            let Ok(record) = take_record(&mut rest, origin) else {
                 return false;
             };
             visit(&record, &before[..before.len() - rest.len()]);

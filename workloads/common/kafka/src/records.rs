@@ -19,16 +19,24 @@ pub struct Record<'a> {
     pub value: Option<&'a [u8]>,
 }
 
+/// What the records of a batch count from.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    pub offset: i64,
+    pub timestamp: i64,
+    /// It holds for all of them, whatever they say.
+    pub append_time: Option<i64>,
+}
+
 pub(crate) fn records(
     mut rest: &[u8],
-    base_offset: i64,
-    base_timestamp: i64,
+    origin: Origin,
 ) -> impl Iterator<Item = Result<Record<'_>, Malformed>> {
     iter::from_fn(move || {
         if rest.is_empty() {
             return None;
         }
-        let record = take_record(&mut rest, base_offset, base_timestamp);
+        let record = take_record(&mut rest, origin);
         if record.is_err() {
             rest = &[];
         }
@@ -38,15 +46,15 @@ pub(crate) fn records(
 
 pub(crate) fn take_record<'a>(
     rest: &mut &'a [u8],
-    base_offset: i64,
-    base_timestamp: i64,
+    origin: Origin,
 ) -> Result<Record<'a>, Malformed> {
     let mut own = take_part(rest)?.ok_or(Malformed::Null)?;
     // Attributes, of which there are none yet.
     own.try_get_i8()?;
+    let made = origin.timestamp.saturating_add(take_number(&mut own)?);
     Ok(Record {
-        timestamp: base_timestamp.saturating_add(take_number(&mut own)?),
-        offset: base_offset.saturating_add(take_number(&mut own)?),
+        timestamp: origin.append_time.unwrap_or(made),
+        offset: origin.offset.saturating_add(take_number(&mut own)?),
         key: take_part(&mut own)?,
         value: take_part(&mut own)?,
     })

@@ -1,9 +1,11 @@
 //! Fetch: what there is, or what comes within the time that the client gives. Sessions are not granted, so that every request says
 //! all that it wants.
 
+use std::collections::BTreeSet;
+
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
-    FetchAnswer, FetchPartition, FetchRequest, FetchedPartition, FetchedTopic,
+    FetchAnswer, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, FetchedTopic,
 };
 
 use super::Broker;
@@ -15,6 +17,8 @@ use crate::clients::{Call, Ticket};
 const UNKNOWN: i64 = -1;
 /// No client waits longer.
 const MOST_PATIENCE: i32 = 5 * 60 * 1000;
+/// An answer takes this part of the room that is left at most, so that others find some.
+const SHARE_OF_ROOM: usize = 4;
 
 /// A request that found too little.
 pub struct Waiting {
@@ -24,12 +28,25 @@ pub struct Waiting {
 }
 
 impl Serve for FetchRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<FetchAnswer> {
+    fn serve(mut self, broker: &mut Broker, call: &Call, now: Millis) -> Option<FetchAnswer> {
         if self.session != 0 {
             return Some(FetchAnswer {
                 error: ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
                 ..FetchAnswer::default()
             });
+        }
+        // Each costs a read, also if it is the same.
+        let asked = self.topics.iter().map(|topic| topic.partitions.len());
+        if asked.sum::<usize>() > broker.partitions.len() {
+            let mut seen = BTreeSet::new();
+            for FetchTopic { name, partitions } in &mut self.topics {
+                partitions.retain(|one| {
+                    broker
+                        .id(name, one.index)
+                        .ok()
+                        .is_none_or(|id| seen.insert(id))
+                });
+            }
         }
         let due = now + Millis::from(self.max_wait_ms.clamp(0, MOST_PATIENCE));
         let call = call.clone();
@@ -40,6 +57,11 @@ impl Serve for FetchRequest {
 }
 
 impl Broker {
+    /// So many bytes of records more may be on their way to clients, until this is said again. Without room readers wait.
+    pub fn set_room(&mut self, bytes: usize) {
+        self.room = bytes;
+    }
+
     /// Looks whether a request that waits has found enough, or must do with what there is.
     pub(super) fn look_again(&mut self, ticket: Ticket, now: Millis) {
         if let Some(waiting) = self.fetches.remove(&ticket) {
@@ -54,6 +76,7 @@ impl Broker {
         let (answer, bytes, has_error) = self.read(&waiting.request);
         let is_enough = bytes >= usize::try_from(waiting.request.min_bytes).unwrap_or(0);
         if is_enough || has_error || waiting.due <= now {
+            self.room = self.room.saturating_sub(bytes);
             return self.answer::<FetchRequest>(&waiting.call, &answer);
         }
         self.watch(&waiting, true);
@@ -76,11 +99,12 @@ impl Broker {
     fn read(&mut self, request: &FetchRequest) -> (FetchAnswer, usize, bool) {
         let most = usize::try_from(request.max_bytes).unwrap_or(0);
         let most = most.min(self.settings.max_fetch_bytes);
+        let most = most.min(self.room / SHARE_OF_ROOM);
         let (mut answer, mut bytes, mut has_error) = (FetchAnswer::default(), 0, false);
         for topic in &request.topics {
             let partitions = topic.partitions.iter().map(|asked| {
-                let found =
-                    self.read_partition(&topic.name, asked, most - most.min(bytes), bytes == 0);
+                let (left, is_first) = (most - most.min(bytes), bytes == 0 && self.room > 0);
+                let found = self.read_partition(&topic.name, asked, left, is_first);
                 bytes += found.records.as_ref().map_or(0, bytes::Bytes::len);
                 has_error |= found.error != ErrorCode::NONE;
                 found

@@ -19,6 +19,8 @@ use crate::{Millis, document};
 /// All topics are in it.
 pub const FOLDER: &str = "topics";
 const FILE: &str = "kept";
+/// So many logs are made at a time. Each takes some syncs: with a thousand the broker would be silent until it is taken for dead.
+const MADE_AT_A_TIME: usize = 16;
 
 quorate_kafka::message! {
     /// What is kept of a topic.
@@ -91,13 +93,14 @@ impl Broker {
     /// younger than anything that the disk was used for before.
     pub(super) fn assign(&mut self, before: &State, now: Millis) {
         let (state, own) = (Arc::clone(&self.seat.state), self.settings.broker);
+        self.lacks_logs = false;
         if !self.is_member() || !self.belongs(state.birth) {
             self.partitions.values_mut().for_each(Partition::resign);
             return self.look_after_all(now);
         }
         self.let_go_of_beginning();
         let mut kept = BTreeSet::new();
-        let mut greetings = Greetings::new();
+        let (mut greetings, mut to_make) = (Greetings::new(), MADE_AT_A_TIME);
         for topic in state.topics.values() {
             // What was taken once is known, unless an older build reads it: then the defaults hold.
             let settings = self.settings.topic.with(&topic.settings);
@@ -110,13 +113,16 @@ impl Broker {
                 index: *index,
             });
             let ids: Vec<_> = ids.collect();
-            self.make(topic, &ids, &settings, now);
+            to_make -= self.make(topic, &ids, &settings, to_make, now);
             for (id, (_, keepers)) in ids.iter().zip(here) {
                 let least = topic.least_in_sync as usize;
                 let Some(partition) = self.partitions.get_mut(id) else {
                     continue;
                 };
                 let led = partition.epoch();
+                if partition.is_unflushed() && !settings.is_unflushed {
+                    self.dirty.insert(*id);
+                }
                 let is_changed = partition.assign(own, keepers, least, &settings);
                 if let Ok(epoch) = partition.epoch() {
                     let others = keepers.replicas.iter().filter(|other| **other != own);
@@ -166,22 +172,32 @@ impl Broker {
         }
     }
 
-    /// Makes the logs that a topic lacks here.
-    fn make(&mut self, topic: &Topic, ids: &[PartitionId], settings: &TopicSettings, now: Millis) {
+    /// Makes logs that a topic lacks here, no more than `most`; answers how many.
+    fn make(
+        &mut self,
+        topic: &Topic,
+        ids: &[PartitionId],
+        settings: &TopicSettings,
+        most: usize,
+        now: Millis,
+    ) -> usize {
         let missing = ids.iter().filter(|id| !self.partitions.contains_key(id));
-        let missing: Vec<_> = missing.copied().collect();
+        let mut missing: Vec<_> = missing.copied().collect();
+        let later: BTreeSet<_> = missing.drain(most.min(missing.len())..).collect();
+        self.lacks_logs |= !later.is_empty();
         if missing.is_empty() {
-            return;
+            return 0;
         }
-        let mut made = Vec::new();
+        let (count, mut made) = (missing.len(), Vec::new());
         for id in missing {
             let disk = Arc::clone(&self.disk);
             // Something may be left of the last time that this was tried.
             let log = Log::replace(disk, log_of(id), 0, settings.segment_bytes, now);
             made.push((id, log));
         }
+        let there = ids.iter().filter(|id| !later.contains(id));
         let kept = Kept {
-            partitions: ids.iter().map(|id| id.index).collect(),
+            partitions: there.map(|id| id.index).collect(),
         };
         let noted = document::write(&*self.disk, &folder(topic.id).join(FILE), &kept);
         let noted = noted.map_err(|error| error.to_string());
@@ -189,6 +205,7 @@ impl Broker {
             let log = noted.clone().map_err(not_noted).and(log);
             self.partitions.insert(id, Partition::new(log));
         }
+        count
     }
 
     /// Removes what is kept of a topic no more.

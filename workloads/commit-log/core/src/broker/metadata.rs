@@ -1,6 +1,8 @@
 //! Metadata. A topic that is asked for and not there is made, unless the client says no: that is what Kafka does, and what its
 //! clients count on.
 
+use std::collections::BTreeSet;
+
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
@@ -43,7 +45,10 @@ impl Broker {
             let all: Vec<_> = self.seat.state.topics.keys().cloned().collect();
             return Some(self.metadata(&all));
         };
-        let names: Vec<String> = asked.into_iter().map(|topic| topic.name).collect();
+        // A name is short, and what is told of its topic may be long: once is enough.
+        let mut seen = BTreeSet::new();
+        let names = asked.into_iter().map(|topic| topic.name);
+        let names: Vec<String> = names.filter(|name| seen.insert(name.clone())).collect();
         let topics = &self.seat.state.topics;
         let missing = names.iter().filter(|name| !topics.contains_key(*name));
         let missing = missing.filter(|name| request.creates && is_name(name));

@@ -32,8 +32,10 @@ mod volume;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_kafka::apis::{OffsetCommitRequest, ProduceRequest};
 use quorate_kafka::{ErrorCode, Request, answer};
 use quorate_store::{Disk, LogError};
 
@@ -82,6 +84,8 @@ pub struct Broker {
     /// What it had agreed on when it was alone: several begin with it.
     beginning: State,
     partitions: BTreeMap<PartitionId, Partition>,
+    /// Some that it is to keep are not made yet.
+    lacks_logs: bool,
     /// Those that may have something to flush.
     dirty: BTreeSet<PartitionId>,
     followers: BTreeMap<i32, replicas::Follower>,
@@ -95,6 +99,8 @@ pub struct Broker {
     produces: BTreeMap<Ticket, produce::Waiting>,
     produced: Vec<Produced>,
     fetches: BTreeMap<Ticket, fetch::Waiting>,
+    /// See [`Broker::set_room`].
+    room: usize,
     commits: BTreeMap<Ticket, offsets::Waiting>,
     forgetting: BTreeMap<Ticket, forget::Waiting>,
     cuts: BTreeMap<Ticket, cut::Waiting>,
@@ -139,6 +145,7 @@ impl Broker {
             settings,
             clients: Clients::default(),
             partitions: BTreeMap::new(),
+            lacks_logs: false,
             dirty: BTreeSet::new(),
             followers: BTreeMap::new(),
             leaders: BTreeMap::new(),
@@ -149,6 +156,7 @@ impl Broker {
             produces: BTreeMap::new(),
             produced: Vec::new(),
             fetches: BTreeMap::new(),
+            room: usize::MAX,
             commits: BTreeMap::new(),
             forgetting: BTreeMap::new(),
             cuts: BTreeMap::new(),
@@ -180,6 +188,13 @@ impl Broker {
     /// Somebody is gone.
     pub fn disconnect(&mut self, client: ClientId) {
         self.clients.disconnect(client);
+    }
+
+    /// Whether a request is one for which its client's earlier ones need not be answered yet. All others are taken one by one, as Kafka
+    /// does it: they see what was done before them, and their answers may be long.
+    pub fn is_pipelined(frame: &[u8]) -> bool {
+        let api = frame.first_chunk().map(|api| i16::from_be_bytes(*api));
+        api.is_some_and(|api| [ProduceRequest::KEY, OffsetCommitRequest::KEY].contains(&api))
     }
 
     /// How many requests of a client are not answered.
@@ -260,6 +275,9 @@ impl Broker {
             self.answer_cut(ticket);
             self.look_again(ticket, now);
         }
+        if self.lacks_logs {
+            self.assign(&Arc::clone(&self.seat.state), now);
+        }
         self.keep_seat(now);
         self.repeat(now);
         if self.retain_at <= now {
@@ -272,6 +290,7 @@ impl Broker {
         }
         let next = self.tick_groups(now).min(self.retain_at);
         let next = next.min(self.seat.due()).min(self.repeat_at);
+        let next = if self.lacks_logs { now } else { next };
         self.deadlines
             .first()
             .map_or(next, |(due, _)| next.min(*due))

@@ -72,6 +72,10 @@ impl Serve for ProduceRequest {
                     error: appended.err().unwrap_or_default(),
                     record_errors: blamed,
                     base_offset: appended.map_or(-1, |(first, _)| first),
+                    append_time: appended
+                        .ok()
+                        .and_then(|_| broker.append_time(&topic.name, partition.index, now))
+                        .unwrap_or(-1),
                     log_start: broker.log_start(&topic.name, partition.index),
                     ..ProducedPartition::default()
                 });
@@ -117,7 +121,12 @@ impl Broker {
         let (id, partition) = self.partition(topic, batch.index)?;
         let records = batch.records.as_deref().unwrap_or_default();
         let appended = partition.append(records, until, now);
+        let is_unflushed = partition.is_unflushed();
         self.appended(id);
+        // The next round of flushes may have to wait for those of other topics.
+        if is_unflushed {
+            self.look_after(id, now);
+        }
         appended
     }
 
@@ -131,6 +140,10 @@ impl Broker {
             message: Some("a record of a table has a key".into()),
         });
         errors.collect()
+    }
+
+    fn append_time(&mut self, topic: &str, index: i32, now: Millis) -> Option<Millis> {
+        self.partition(topic, index).ok()?.1.append_time(now)
     }
 
     fn log_start(&mut self, topic: &str, index: i32) -> Offset {

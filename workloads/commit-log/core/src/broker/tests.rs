@@ -1,6 +1,7 @@
 mod admin;
 mod look;
 mod scrub;
+mod taken;
 
 use std::collections::VecDeque;
 use std::path::Path;

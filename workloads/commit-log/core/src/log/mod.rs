@@ -65,6 +65,8 @@ pub struct Log {
     to_flush: Option<Box<dyn File>>,
     /// Everything below is durable.
     flushed: Offset,
+    /// The same in bytes, and of which segment.
+    flushed_bytes: (Offset, u64),
     synced: Synced,
     /// See [`Bounds`].
     cleaned: Offset,
@@ -145,6 +147,12 @@ impl Log {
     /// Everything below is durable.
     pub fn flushed(&self) -> Offset {
         self.flushed
+    }
+
+    /// How much is not.
+    pub fn unflushed_bytes(&self) -> u64 {
+        let ((base, flushed), last) = (self.flushed_bytes, &self.tail.segment);
+        last.bytes - if base == last.base { flushed } else { 0 }
     }
 
     /// Whether it can go on.
@@ -288,6 +296,7 @@ impl Log {
     }
 
     fn note_synced(&mut self, bytes: u64) {
+        self.flushed_bytes = (self.tail.segment.base, bytes);
         let segment = self.tail.segment.base as u64;
         let synced = Position {
             segment,

@@ -9,7 +9,8 @@ use quorate_store::{File, LogError};
 
 use super::index::EVERY;
 use super::segment::{self, Segment};
-use super::{Log, corrupt, failed};
+use super::{Log, MOST_UNPACKED, corrupt, failed};
+use crate::planted::planted;
 use crate::{Millis, Offset};
 
 /// A record that was looked for.
@@ -34,6 +35,9 @@ impl Log {
         most: usize,
         at_least_one: bool,
     ) -> Result<Bytes, LogError> {
+        if most < BatchHead::BYTES && !at_least_one {
+            return Ok(Bytes::new());
+        }
         let segment = self
             .segments()
             .filter(|segment| segment.base <= from)
@@ -88,10 +92,26 @@ impl Log {
             expected = batch.head.last_offset() + 1;
             end += batch.bytes.len();
         }
-        Ok(Bytes::from(bytes).slice(begin..end))
+        if planted!(SkipsAtSegmentEnd)
+            && let Some(next) = self.segments().find(|next| next.base > expected)
+        {
+            let more = self.read(next.base, limit, 0, true)?;
+            return Ok([&bytes[begin..end], &more[..]].concat().into());
+        }
+        // A part keeps all that was read in memory until its client has it.
+        Ok(match 2 * (end - begin) < bytes.len() {
+            true => Bytes::copy_from_slice(&bytes[begin..end]),
+            false => Bytes::from(bytes).slice(begin..end),
+        })
     }
 
-    /// The first record that is not older than `time`. In a compressed batch that is its first one.
+    /// The head of the first batch of a segment that has one.
+    pub(super) fn first_head(&self, segment: &Segment) -> Result<BatchHead, LogError> {
+        let head = BatchHead::read(&self.bytes_at(segment, 0, BatchHead::BYTES)?);
+        head.map_err(|bad| corrupt(&segment::path(&self.dir, segment.base), 0, bad.to_string()))
+    }
+
+    /// The first record that is not older than `time`.
     ///
     /// # Errors
     /// The disk refused, or what it holds is damaged.
@@ -171,16 +191,16 @@ fn first_since(batch: &Batch<'_>, time: Millis, start: Offset) -> Option<Found> 
     if head.newest_timestamp < time || head.last_offset() < start {
         return None;
     }
-    if head.is_compressed() {
-        return Some(Found {
-            offset: head.base_offset.max(start),
-            timestamp: head.base_timestamp,
-        });
-    }
-    let mut records = batch.records().map_while(Result::ok);
-    let found = records.find(|record| record.timestamp >= time && record.offset >= start)?;
-    Some(Found {
-        offset: found.offset,
-        timestamp: found.timestamp,
-    })
+    let mut found = None;
+    let is_read = batch.each(MOST_UNPACKED, |record, _| {
+        let (offset, timestamp) = (record.offset, record.timestamp);
+        if found.is_none() && timestamp >= time && offset >= start {
+            found = Some(Found { offset, timestamp });
+        }
+    });
+    // Who begins too early misses nothing.
+    found.or((!is_read).then_some(Found {
+        offset: head.base_offset.max(start),
+        timestamp: head.base_timestamp,
+    }))
 }

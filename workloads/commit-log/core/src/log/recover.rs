@@ -67,6 +67,7 @@ pub fn open(
         start: bounds.start,
         finished,
         flushed: tail.end,
+        flushed_bytes: (last, tail.segment.bytes),
         tail,
         file,
         synced,

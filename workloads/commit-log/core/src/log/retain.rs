@@ -27,8 +27,11 @@ impl Log {
             let newest = segment.index.newest;
             keep.age.is_some_and(|age| newest < now.saturating_sub(age))
         };
-        // What nobody adds to gets old, too.
-        if self.tail.segment.bytes > 0 && is_old(&self.tail.segment) {
+        // A segment that fills slowly, or not at all, must not keep its first records for ever.
+        if let Some(age) = keep.age
+            && self.tail.segment.bytes > 0
+            && self.first_head(&self.tail.segment)?.newest_timestamp < now.saturating_sub(age)
+        {
             self.next_segment()?;
         }
         let (mut bytes, mut start) = (self.bytes(), self.start);

@@ -1,5 +1,6 @@
 //! A partition on this broker: its log, what the broker is to it, and who waits for it.
 
+mod append;
 mod lead;
 mod look;
 mod parted;
@@ -12,18 +13,21 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
-use quorate_kafka::{BadBatch, Batch, ErrorCode};
+use quorate_kafka::{Batch, ErrorCode};
 use quorate_store::LogError;
 
 use crate::clients::Ticket;
 use crate::cluster::{Keepers, Piece, Position, Step};
-use crate::log::{Clean, Flush, Found, Log, MOST_UNPACKED, Retention};
+use crate::log::{Clean, Flush, Found, Log, Retention};
 use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, Offset};
 use lead::Lead;
 
 pub use waiting::{Place, Progress, Until, Waiting};
+
+/// Where nobody waits for the disk so much is flushed at a time: the end of a segment waits for the rest, and all else with it.
+const UNFLUSHED_BYTES: u64 = 4 << 20;
 
 /// What a broker is to a partition that it keeps.
 #[derive(Clone, Debug)]
@@ -51,6 +55,10 @@ pub struct Partition {
     most_bytes: usize,
     /// If of each key only the latest value is kept: for how long its deletion is.
     compacts: Option<Millis>,
+    /// Whether a replica has a record when it has written it, flushed or not.
+    is_unflushed: bool,
+    /// Whether records get the time at which they are appended.
+    has_append_time: bool,
     /// When all that it has was verified last.
     scrubbed: Option<Millis>,
     waiting: Waiting,
@@ -67,6 +75,8 @@ impl Partition {
             settled: 0,
             most_bytes: 0,
             compacts: None,
+            is_unflushed: false,
+            has_append_time: false,
             scrubbed: None,
             waiting: Waiting::default(),
         }
@@ -89,6 +99,8 @@ impl Partition {
         self.told = self.told.max(acknowledged);
         self.settled = self.settled.max(acknowledged);
         self.most_bytes = settings.max_message_bytes;
+        self.is_unflushed = settings.is_unflushed;
+        self.has_append_time = settings.has_append_time;
         self.compacts = settings.compacts.then_some(settings.delete_retention);
         if let Ok(log) = &mut self.log {
             log.divide(settings.segment_bytes);
@@ -180,61 +192,10 @@ impl Partition {
         }
     }
 
-    /// Appends the batch of a client. Answers the offset of its first record, and that behind its last one; what is here already
-    /// is not appended again. `until` says who must have it: if that cannot be, nothing is appended.
-    ///
-    /// # Errors
-    /// It is no batch that a client may send, this broker does not lead, or the disk refused.
-    pub fn append(
-        &mut self,
-        records: &[u8],
-        until: Until,
-        now: Millis,
-    ) -> Result<(Offset, Offset), ErrorCode> {
-        let lead = self.lead()?;
-        let (epoch, has_enough) = (lead.epoch, lead.has_enough());
-        let log = self
-            .log
-            .as_mut()
-            .map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
-        let batch = Batch::first(records).map_err(|bad| match bad {
-            BadBatch::Magic(_) => ErrorCode::INVALID_RECORD,
-            _ => ErrorCode::CORRUPT_MESSAGE,
-        })?;
-        let head = &batch.head;
-        let is_one = batch.bytes.len() == records.len() && head.count == head.last_delta + 1;
-        if !is_one || head.is_control() || head.is_transactional() {
-            return Err(ErrorCode::INVALID_RECORD);
-        }
-        if records.len() > self.most_bytes {
-            return Err(ErrorCode::MESSAGE_TOO_LARGE);
-        }
-        if self.compacts.is_some() && !keyless(&batch).is_empty() {
-            return Err(ErrorCode::INVALID_RECORD);
-        }
-        if until == Until::Everywhere && !has_enough {
-            return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
-        }
-        let is_forgotten = planted!(ProducersForgotten) && log.last_epoch() != Some(epoch);
-        if !is_forgotten && let Some(last) = log.check_sequence(head)? {
-            return Ok((last - i64::from(head.last_delta), last + 1));
-        }
-        let appended = log.append(&batch, epoch, now);
-        let end = log.end();
-        self.judged(appended).map(|first| (first, end))
-    }
-
-    /// Which records of a batch are to blame for [`ErrorCode::INVALID_RECORD`], by their places: a table takes none without a key.
-    pub fn blamed(&self, records: &[u8]) -> Vec<i32> {
-        let batch = Batch::first(records).ok();
-        let batch = batch.filter(|_| self.compacts.is_some());
-        batch.map_or_else(Vec::new, |batch| keyless(&batch))
-    }
-
     /// Has somebody wait until everything below `end` is safe; false if it is.
     pub fn wait(&mut self, end: Offset, until: Until, ticket: Ticket, place: Place) -> bool {
         let reached = match until {
-            Until::OnDisk => self.log.as_ref().ok().map(Log::flushed),
+            Until::OnDisk => self.log.as_ref().ok().map(|log| self.kept(log)),
             Until::Everywhere => self.high_watermark().ok(),
         };
         let waits = reached < Some(end);
@@ -249,9 +210,26 @@ impl Partition {
         self.waiting.watch(ticket, watches);
     }
 
+    /// Whether nobody waits for a disk.
+    pub fn is_unflushed(&self) -> bool {
+        self.is_unflushed
+    }
+
+    /// Everything below counts as kept here.
+    fn kept(&self, log: &Log) -> Offset {
+        match self.is_unflushed {
+            true => log.end(),
+            false => log.flushed(),
+        }
+    }
+
     /// See [`Log::begin_flush`].
     pub fn begin_flush(&mut self) -> Option<Flush> {
-        self.log.as_mut().ok()?.begin_flush()
+        let log = self.log.as_mut().ok()?;
+        if self.is_unflushed && log.unflushed_bytes() < UNFLUSHED_BYTES {
+            return None;
+        }
+        log.begin_flush()
     }
 
     /// See [`Log::end_flush`].
@@ -267,7 +245,7 @@ impl Partition {
     pub fn progress(&mut self) -> Progress {
         let flushed = match &self.log {
             Ok(log) if planted!(AcknowledgedBeforeFlush) => log.end(),
-            Ok(log) => log.flushed(),
+            Ok(log) => self.kept(log),
             Err(_) => return self.waiting.give_up(ErrorCode::KAFKA_STORAGE_ERROR),
         };
         let Role::Leads(lead) = &mut self.role else {
@@ -415,12 +393,16 @@ impl Partition {
     }
 
     /// Hears how far a follower is. Whether it lacks something.
-    pub fn hear(&mut self, from: i32, session: i64, position: Position, now: Millis) -> bool {
+    pub fn hear(&mut self, from: i32, session: i64, mut position: Position, now: Millis) -> bool {
         let (Role::Leads(lead), Ok(log)) = (&mut self.role, &self.log) else {
             return false;
         };
         if position.epoch != lead.epoch {
             return false;
+        }
+        // It is the leader who promises, and a follower may not know yet what.
+        if self.is_unflushed {
+            position.flushed = position.end;
         }
         let agrees = parted::parted(log, &position).is_none();
         // What is acknowledged comes with what follows; if nothing does, it is told when the follower repeats itself.
@@ -528,16 +510,4 @@ fn take_all(log: &mut Log, batches: &[u8], epoch: i32, now: Millis) -> Result<()
         log.append(&batch, head.leader_epoch, now)?;
     }
     Ok(())
-}
-
-/// The places of records without a key.
-fn keyless(batch: &Batch<'_>) -> Vec<i32> {
-    let (mut keyless, mut place) = (Vec::new(), 0);
-    batch.each(MOST_UNPACKED, |record, _| {
-        if record.key.is_none() {
-            keyless.push(place);
-        }
-        place += 1;
-    });
-    keyless
 }

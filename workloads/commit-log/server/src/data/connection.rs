@@ -5,18 +5,23 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use quorate_commit_log_core::ClientId;
+use quorate_commit_log_core::{Broker, ClientId};
 use quorate_node::conn::Conn;
 use quorate_node::stall::Impatient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
 
+use super::now;
 use super::shard::{Outbox, Shard};
 
 /// A client that takes nothing of its answers for this long is gone.
 const STALL: Duration = Duration::from_secs(60);
 /// A client that is owed so many answers is not listened to until it has one.
 const MOST_OWED: usize = 64;
+/// Nor is one that has not taken so many bytes of its answers.
+const MOST_UNSENT: usize = 64 << 10;
+/// So often a large request looks whether there is room for more of it.
+const CROWDED: Duration = Duration::from_millis(20);
 /// Every frame begins with its length.
 const LENGTH: usize = 4;
 /// An idle connection holds so much.
@@ -41,7 +46,7 @@ pub async fn serve(
             () = stop.cancelled() => {}
         }
         // What came before the end is answered.
-        while shard.borrow().broker.owed(client.0) > 0 || client.1.is_busy() {
+        while shard.borrow().broker.owed(client.0) > 0 || client.1.unsent() > 0 {
             client.1.emptied.notified().await;
         }
         Ok(())
@@ -49,6 +54,11 @@ pub async fn serve(
     tokio::select! {
         ended = receive => ended,
         ended = send(writer, client.1) => ended,
+        () = client.1.dismissed.notified() => {
+            shard.borrow().metrics.dismissed.inc();
+            let why = "it stood still, and held memory that others needed";
+            Err(io::Error::new(ErrorKind::InvalidData, why))
+        }
     }
 }
 
@@ -58,13 +68,20 @@ async fn receive(
     (client, outbox): (ClientId, &Outbox),
     max_request_bytes: usize,
 ) -> io::Result<()> {
-    let mut input = BytesMut::new();
+    let (mut input, mut has_grown) = (BytesMut::new(), false);
     loop {
         let missing = match take_frame(&mut input, max_request_bytes)? {
             Ok(frame) => {
-                while shard.borrow().broker.owed(client) >= MOST_OWED {
+                let most = if Broker::is_pipelined(&frame) {
+                    MOST_OWED
+                } else {
+                    1
+                };
+                while shard.borrow().broker.owed(client) >= most || outbox.unsent() >= MOST_UNSENT {
                     outbox.emptied.notified().await;
                 }
+                outbox.untaken.release(LENGTH + frame.len(), now());
+                has_grown |= frame.len() > IDLE;
                 let taken = shard.borrow_mut().request(client, frame);
                 if let Err(error) = taken {
                     shard.borrow().metrics.malformed.inc();
@@ -74,10 +91,18 @@ async fn receive(
             }
             Err(missing) => missing,
         };
+        // The buffer of a large request would stay as long as its connection.
+        if std::mem::take(&mut has_grown) {
+            input = BytesMut::from(&input[..]);
+        }
+        while input.len() >= IDLE && shard.borrow().room.left() == 0 {
+            tokio::time::sleep(CROWDED).await;
+        }
         // Memory comes with what was really sent, and not with what was announced.
         input.reserve(missing.min(input.len().max(PIECE)).max(IDLE));
-        if reader.read_buf(&mut input).await? == 0 {
-            return Ok(());
+        match reader.read_buf(&mut input).await? {
+            0 => return Ok(()),
+            read => outbox.untaken.add(read, now()),
         }
     }
 }
@@ -103,7 +128,9 @@ async fn send(mut writer: WriteHalf<Impatient<Conn>>, outbox: &Outbox) -> io::Re
     let mut small = Vec::new();
     loop {
         outbox.filled.notified().await;
+        let mut bytes = 0;
         for piece in outbox.take().into_iter().flatten() {
+            bytes += piece.len();
             if piece.len() <= SMALL {
                 small.extend_from_slice(&piece);
             }
@@ -118,6 +145,6 @@ async fn send(mut writer: WriteHalf<Impatient<Conn>>, outbox: &Outbox) -> io::Re
         writer.write_all(&small).await?;
         writer.flush().await?;
         small = Vec::new();
-        outbox.sent();
+        outbox.sent(bytes);
     }
 }

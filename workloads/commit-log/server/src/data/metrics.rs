@@ -20,6 +20,10 @@ pub struct Metrics {
     pub malformed: IntCounter,
     /// Connections beyond the limit.
     pub refused: IntCounter,
+    /// Connections that stood still and held what others needed.
+    pub dismissed: IntCounter,
+    /// What all connections hold.
+    pub held_bytes: IntGauge,
     /// How long a round of flushes took.
     pub flush_seconds: Histogram,
     /// What was verified without being asked for.
@@ -74,6 +78,14 @@ impl Metrics {
             refused: counter(
                 "quorate_commit_log_refused_connections_total",
                 "Connections beyond maxClients",
+            )?,
+            dismissed: counter(
+                "quorate_commit_log_dismissed_connections_total",
+                "Connections that were ended since they stood still and held memory that others needed",
+            )?,
+            held_bytes: gauge(
+                "quorate_commit_log_held_bytes",
+                "Requests that are not whole yet, and answers that clients have not taken yet",
             )?,
             flush_seconds: histogram(
                 "quorate_commit_log_flush_seconds",

@@ -7,6 +7,7 @@ mod flush;
 mod lines;
 mod metrics;
 mod others;
+mod room;
 mod scrub;
 mod shard;
 #[cfg(test)]
@@ -36,6 +37,7 @@ pub use metrics::Metrics;
 use crate::cluster::Place;
 use door::Errands;
 use others::Others;
+use room::Room;
 use shard::Shard;
 
 /// How often what there is to tell is published, at least.
@@ -60,6 +62,8 @@ pub struct Options {
     pub max_clients: usize,
     /// The longest request.
     pub max_request_bytes: usize,
+    /// What all connections together may hold of requests and answers.
+    pub max_held_bytes: usize,
     /// With certificates clients speak TLS.
     pub tls: Option<Arc<Tls>>,
     /// Touched as long as the thread moves.
@@ -159,7 +163,9 @@ async fn serve(
     stop: CancellationToken,
 ) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
-    let shard = Rc::new(RefCell::new(Shard::new(broker, options.metrics.clone())));
+    let room = Room::new(options.max_held_bytes);
+    let shard = Shard::new(broker, options.metrics.clone(), room);
+    let shard = Rc::new(RefCell::new(shard));
     match neighbours {
         Neighbours::None(alone) => shard.borrow_mut().others = Some(Others::None(alone)),
         Neighbours::Many(place, own) => lines::connect(&shard, *place, own, options.tls.clone()),
@@ -243,6 +249,7 @@ async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbe
         heartbeat.touch();
         if report_at <= now() || shard.borrow().has_news() {
             reports.send_replace(shard.borrow_mut().report());
+            shard.borrow().make_room();
             report_at = now() + REPORT_EVERY;
         }
         let next = shard.borrow_mut().tick(report_at);

@@ -1,6 +1,6 @@
 //! The broker, and who is connected to it.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::rc::Rc;
@@ -15,17 +15,21 @@ use quorate_wire::commit_log::CommitLogSize;
 use tokio::sync::Notify;
 
 use super::others::Others;
+use super::room::{Room, Share};
 use super::{Metrics, Report, now};
 
 /// Flushes that are over, and what became of them.
 pub type Flushed = Vec<(PartitionId, Flush, io::Result<()>)>;
 
 /// What waits to be sent to a client.
-#[derive(Default)]
 pub struct Outbox {
     frames: RefCell<VecDeque<Frame>>,
-    /// Not everything has been sent.
-    is_busy: Cell<bool>,
+    /// What has not been sent.
+    unsent: Share,
+    /// What the client has sent, and the broker has not taken.
+    pub untaken: Share,
+    /// It holds what others need.
+    pub dismissed: Notify,
     /// There is something.
     pub filled: Notify,
     /// What there was is sent.
@@ -33,25 +37,36 @@ pub struct Outbox {
 }
 
 impl Outbox {
+    fn new(room: &Rc<Room>) -> Self {
+        Self {
+            frames: RefCell::default(),
+            unsent: Share::of(room),
+            untaken: Share::of(room),
+            dismissed: Notify::new(),
+            filled: Notify::new(),
+            emptied: Notify::new(),
+        }
+    }
+
     /// All that there is.
     pub fn take(&self) -> VecDeque<Frame> {
         self.frames.take()
     }
 
-    /// What was taken has been sent.
-    pub fn sent(&self) {
-        self.is_busy.set(!self.frames.borrow().is_empty());
+    /// What was taken has been sent: so many bytes.
+    pub fn sent(&self, bytes: usize) {
+        self.unsent.release(bytes, now());
         self.emptied.notify_one();
     }
 
-    /// Whether something is on its way.
-    pub fn is_busy(&self) -> bool {
-        self.is_busy.get()
+    /// How much is on its way.
+    pub fn unsent(&self) -> usize {
+        self.unsent.bytes()
     }
 
     fn put(&self, frame: Frame) {
+        self.unsent.add(frame.iter().map(Bytes::len).sum(), now());
         self.frames.borrow_mut().push_back(frame);
-        self.is_busy.set(true);
         self.filled.notify_one();
     }
 }
@@ -62,6 +77,7 @@ pub struct Shard {
     /// Whom it speaks with.
     pub others: Option<Others>,
     pub metrics: Metrics,
+    pub room: Rc<Room>,
     /// Something was appended.
     pub appended: Rc<Notify>,
     /// Somebody waits who wants to be looked after sooner than the others.
@@ -78,11 +94,12 @@ pub struct Shard {
 }
 
 impl Shard {
-    pub fn new(broker: Broker, metrics: Metrics) -> Self {
+    pub fn new(broker: Broker, metrics: Metrics, room: Rc<Room>) -> Self {
         Self {
             broker,
             others: None,
             metrics,
+            room,
             appended: Rc::default(),
             hurried: Rc::default(),
             next_tick: 0,
@@ -94,7 +111,10 @@ impl Shard {
     }
 
     pub fn connect(&mut self, host: String) -> (ClientId, Rc<Outbox>) {
-        let (client, outbox) = (self.broker.connect_from(host), Rc::<Outbox>::default());
+        let (client, outbox) = (
+            self.broker.connect_from(host),
+            Rc::new(Outbox::new(&self.room)),
+        );
         self.clients.insert(client, Rc::clone(&outbox));
         (client, outbox)
     }
@@ -121,6 +141,7 @@ impl Shard {
 
     pub fn request(&mut self, client: ClientId, frame: Bytes) -> Result<(), BadRequest> {
         self.metrics.requests.inc();
+        self.broker.set_room(self.room.left());
         let taken = self.broker.request(client, frame, now());
         self.deliver();
         taken
@@ -194,9 +215,20 @@ impl Shard {
 
     /// Does what is due. When it wants to be called next, but for `latest`.
     pub fn tick(&mut self, latest: Millis) -> Millis {
+        self.broker.set_room(self.room.left());
         self.next_tick = self.broker.tick(now()).min(latest);
         self.deliver();
         self.next_tick
+    }
+
+    /// Ends the connections that stand still and hold what others need.
+    pub fn make_room(&self) {
+        let shares = self.clients.values();
+        let shares = shares.flat_map(|one| [(&one.unsent, one), (&one.untaken, one)]);
+        for outbox in self.room.in_the_way(shares, now()) {
+            outbox.dismissed.notify_one();
+        }
+        self.metrics.held_bytes.set(self.room.held() as i64);
     }
 
     /// Whether brokers have come or gone, or keep something else: who restarts them one by one must not hear of it late.
@@ -269,6 +301,7 @@ impl Shard {
                 outbox.put(frame);
             }
         }
+        self.broker.set_room(self.room.left());
         self.metrics.answered(&self.broker.produced(), now());
         if self.broker.is_dirty() {
             self.appended.notify_one();

@@ -12,7 +12,10 @@ use quorate_store::MemFs;
 
 use super::*;
 
+const HELD: usize = 6 << 20;
+
 pub(crate) struct Member {
+    metrics: Metrics,
     address: SocketAddr,
     pub(crate) running: Running,
     stop: CancellationToken,
@@ -47,12 +50,14 @@ impl Member {
         let options = Options {
             max_clients: 4,
             max_request_bytes: 4 << 20,
+            max_held_bytes: HELD,
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),
         };
         let stop = CancellationToken::new();
         Self {
+            metrics: options.metrics.clone(),
             address,
             running: start(
                 listener,
@@ -201,5 +206,46 @@ fn what_is_no_request_or_too_long_ends_its_connection_and_no_other() {
     }
     send(&good, 3, &ApiVersionsRequest::default());
     assert!(!take::<ApiVersionsRequest>(&good, 3).apis.is_empty());
+    member.stop();
+}
+
+fn wait(what: &str, is_so: impl Fn() -> bool) {
+    let begun = std::time::Instant::now();
+    while !is_so() {
+        assert!(begun.elapsed() < Duration::from_secs(60), "{what}");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+#[test]
+fn who_takes_no_answers_is_not_listened_to_and_misses_none() {
+    let member = Member::start(&MemFs::default());
+    member.write(&[&vec![7; 1_000_000]]);
+    let (client, asked) = (member.client(), 200);
+    (0..asked).for_each(|_| send(&client, 12, &fetch(0)));
+    let held = || member.metrics.held_bytes.get();
+    wait("an answer waits", || held() >= 1_000_000);
+    assert!(held() < 2_000_000, "{}", held());
+    for _ in 0..asked {
+        let found = take::<FetchRequest>(&client, 12);
+        let records = found.topics[0].partitions[0].records.as_ref();
+        assert!(records.unwrap().len() > 1_000_000);
+    }
+    member.stop();
+}
+
+#[test]
+fn requests_that_never_end_make_room_for_those_that_do() {
+    let member = Member::start(&MemFs::default());
+    member.write(&[]);
+    let clients = [(); 2].map(|()| member.client());
+    let mut half = vec![0; HELD / 2];
+    half[..4].copy_from_slice(&(4_u32 << 20).to_be_bytes());
+    for mut client in &clients {
+        client.write_all(&half).unwrap();
+    }
+    wait("no room", || member.metrics.held_bytes.get() == HELD as i64);
+    member.write(&[&vec![7; 1_000_000]]);
+    assert!(member.metrics.dismissed.get() > 0);
     member.stop();
 }

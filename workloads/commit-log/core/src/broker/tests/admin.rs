@@ -318,3 +318,29 @@ fn a_table_names_the_records_that_it_cannot_take() {
     let expected = (ErrorCode::INVALID_RECORD, vec![1, 3]);
     assert_eq!((refused.error, blamed), expected);
 }
+
+#[test]
+fn many_partitions_are_made_a_few_at_a_time_and_a_crash_in_between_harms_none() {
+    let mut lab = Lab::new();
+    let client = lab.broker.connect();
+    let topic = NewTopic {
+        name: "t".into(),
+        partitions: 50,
+        replicas: 1,
+        ..NewTopic::default()
+    };
+    let request = CreateTopicsRequest {
+        topics: vec![topic],
+        ..CreateTopicsRequest::default()
+    };
+    assert_eq!(lab.ask(client, 5, &request).topics[0].partitions, 50);
+    assert!(lab.broker.size().1 < 50);
+    let answer = lab.ask(client, 9, &produce("a", Stamp::NONE));
+    assert_eq!(outcome(&answer), (ErrorCode::NONE, 0));
+    lab.disk.crash(&mut fastrand::Rng::with_seed(1));
+    let mut lab = lab.again();
+    while lab.broker.tick(lab.now) == lab.now {}
+    assert_eq!((lab.broker.size().1, lab.broker.faults().count()), (50, 0));
+    let client = lab.broker.connect();
+    assert_eq!(values(&lab.fetch(client, 0).records.unwrap()), ["a"]);
+}

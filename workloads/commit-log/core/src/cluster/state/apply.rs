@@ -9,6 +9,7 @@ use quorate_kafka::apis::NewSetting;
 use super::{Alter, Elect, Extent, Grow, Keepers, Member, PRODUCER_IDS, Size, State, Topic};
 use crate::cluster::wire::choice;
 use crate::planted::planted;
+use crate::settings::UNFLUSHED;
 
 choice! {
     /// A change.
@@ -385,8 +386,9 @@ impl State {
         let brokers = &self.brokers;
         let is_live = |broker: i32| brokers.get(&broker).is_some_and(|member| !member.is_fenced);
         for topic in self.topics.values_mut() {
+            let is_unflushed = UNFLUSHED.is_on(&topic.settings);
             for keepers in &mut topic.partitions {
-                keepers.settle(is_live);
+                keepers.settle(is_live, is_unflushed);
             }
         }
     }

@@ -9,6 +9,7 @@
 //! But for one case. When a machine loses its power, its disk may have lost the end of a log, and nobody there can tell whether that was
 //! acknowledged. Such a replica is **unproven**: as long as anybody else can lead, somebody else does, who has it copied what it lacks.
 //! If all have lost their power, the longest of their logs has everything: two are compared at least, so that one may be damaged.
+//! Where nobody waits for a disk any number of them may lack something: there all are waited for.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -127,12 +128,12 @@ impl Keepers {
 
     /// Sees to it that somebody leads, if anybody can. That is not the one who stands by while somebody in sync is there, and none who is
     /// unproven while there is either.
-    pub fn settle(&mut self, is_live: impl Fn(i32) -> bool) {
+    pub fn settle(&mut self, is_live: impl Fn(i32) -> bool, is_unflushed: bool) {
         if self.leader == Self::NOBODY {
             let live = self.replicas.iter().copied().filter(|one| is_live(*one));
             let in_sync = live.clone().find(|one| self.in_sync.contains(one));
             let stands_by = || live.clone().find(|one| self.stand_by.contains(one));
-            let longest = || self.longest(live.clone());
+            let longest = || self.longest(live.clone(), is_unflushed);
             if let Some(leader) = in_sync.or_else(stands_by).or_else(longest) {
                 self.stand_by.remove(&leader);
                 self.unproven.remove(&leader);
@@ -145,7 +146,11 @@ impl Keepers {
     }
 
     /// Who has most of the unproven ones that are there, once they are enough to be compared.
-    fn longest(&self, live: impl DoubleEndedIterator<Item = i32>) -> Option<i32> {
+    fn longest(
+        &self,
+        live: impl DoubleEndedIterator<Item = i32>,
+        is_unflushed: bool,
+    ) -> Option<i32> {
         let all = self.in_sync.len() + self.stand_by.len() + self.unproven.len();
         // Of equals the last one is taken, which is the first replica.
         let there = live.rev().filter_map(|broker| {
@@ -156,7 +161,8 @@ impl Keepers {
         if planted!(FirstOneBackLeads) {
             return there.last().map(|(_, broker)| *broker);
         }
-        if there.len() < COMPARED.min(all) {
+        let compared = if is_unflushed { all } else { COMPARED.min(all) };
+        if there.len() < compared {
             return None;
         }
         let longest = there.into_iter().max_by_key(|(extent, _)| *extent);

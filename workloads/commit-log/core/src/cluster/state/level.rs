@@ -4,15 +4,22 @@
 
 use quorate_kafka::ErrorCode;
 
-use super::{Command, Outcome};
+use super::{Alter, Command, Create, Outcome};
+use crate::settings::{APPEND_TIME, UNFLUSHED};
 
 /// The highest feature level that this build knows (DESIGN, section 4).
-pub const FEATURE_LEVEL: u32 = 2;
+pub const FEATURE_LEVEL: u32 = 3;
 
 impl Command {
     /// The feature level of the builds that know it; 0 if all do.
     pub fn level(&self) -> u32 {
         match self {
+            // An earlier build would take such a topic for one of which nothing is said.
+            Self::Create(Create { settings, .. }) | Self::Alter(Alter { settings, .. })
+                if UNFLUSHED.is_on(settings) || APPEND_TIME.is_on(settings) =>
+            {
+                3
+            }
             Self::Register(_)
             | Self::Fence(_)
             | Self::Return(_)

@@ -235,6 +235,28 @@ fn when_all_lost_power_the_longest_log_leads() {
 }
 
 #[test]
+fn where_nobody_waits_for_a_disk_nobody_leads_while_one_may_have_more() {
+    let mut state = state(3, 3, 2);
+    let setting = NewSetting {
+        name: "flush.messages".into(),
+        value: Some(i64::MAX.to_string()),
+    };
+    let alter = Command::Alter(Alter {
+        topic: 7,
+        settings: vec![setting],
+        ..Alter::default()
+    });
+    assert_eq!(alter.level(), 3);
+    state.apply(alter);
+    state.apply(fence(2));
+    state.apply(after_outage(0, 1, 5));
+    state.apply(after_outage(1, 1, 6));
+    assert_eq!(first(&state), (-1, vec![], vec![2]));
+    state.apply(welcome(2));
+    assert_eq!(first(&state), (2, vec![2], vec![]));
+}
+
+#[test]
 fn one_that_lost_power_leads_alone_only_if_nobody_else_ever_had_anything() {
     let mut state = state(3, 3, 2);
     state.apply(fence(1));
