@@ -45,6 +45,7 @@ impl World {
             return self.lose_end(at);
         }
         match self.rng.u8(..13) {
+            0 | 1 if self.swarm.is_unflushed => self.lose_unflushed(),
             0 | 1 if self.swarm.crashes => self.crash(at),
             2 | 3 if self.swarm.kills => self.end(at),
             4 | 5 if self.swarm.partitioned => self.partition(at),
@@ -103,6 +104,16 @@ impl World {
         self.counters.add("machines that lost their power");
         self.lose_power(at);
         self.back_soon(at);
+    }
+
+    /// Always the same one, and not before all that is acknowledged is on two.
+    fn lose_unflushed(&mut self) {
+        let mut topics = self.group.state.topics.values();
+        if topics.all(|topic| topic.least_in_sync > 1) {
+            self.counters
+                .add("power losses where nobody waits for a disk");
+            self.crash(0);
+        }
     }
 
     fn lose_power(&mut self, at: usize) {

@@ -78,6 +78,7 @@ impl Place {
                 least_in_sync: swarm.least_in_sync,
                 compacts: swarm.compacts,
                 delete_retention: 200,
+                is_unflushed: swarm.is_unflushed,
                 ..TopicSettings::default()
             },
             machine: self.machine,

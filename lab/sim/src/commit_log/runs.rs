@@ -7,7 +7,7 @@ use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
 /// What a long run must have reached.
-const DEMANDED: [&str; 32] = [
+const DEMANDED: [&str; 33] = [
     "batches acknowledged",
     "batches refused",
     "records read",
@@ -28,6 +28,7 @@ const DEMANDED: [&str; 32] = [
     "processes told to end",
     "machines that lost their power",
     "power losses of all at once",
+    "power losses where nobody waits for a disk",
     "partitions of the network",
     "links cut in one direction only",
     "processes stopped for a while",

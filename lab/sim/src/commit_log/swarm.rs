@@ -56,6 +56,8 @@ pub struct Swarm {
     pub compacts: bool,
     /// Leaders die while it is on its way who is in sync.
     pub last_words: bool,
+    /// Nobody waits for a disk. Then only one machine ever loses its power, and no word is broken.
+    pub is_unflushed: bool,
 }
 
 impl Swarm {
@@ -90,10 +92,12 @@ impl Swarm {
         let compacts = aside.is_multiple_of(4);
         let last_words = brokers > 2 && !new_disks && (5..8).contains(&aside);
         let waits = new_disks || damaged_ends;
+        let (partitions, least_in_sync) = (rng.i32(1..=3), rng.i32(1..=2));
+        let is_unflushed = brokers > 2 && !new_disks && least_in_sync == 2 && aside >= 10;
         Swarm {
             brokers,
-            partitions: rng.i32(1..=3),
-            least_in_sync: rng.i32(1..=2),
+            partitions,
+            least_in_sync,
             segment_bytes: rng.u64(200..3000),
             silence: ms(400),
             producers: rng.usize(1..=3),
@@ -105,8 +109,8 @@ impl Swarm {
             partitioned,
             one_way,
             kills,
-            crashes,
-            outages,
+            crashes: crashes || is_unflushed,
+            outages: outages && !is_unflushed,
             pauses,
             slow_disks,
             leaders,
@@ -115,6 +119,7 @@ impl Swarm {
             damaged_ends,
             compacts,
             last_words,
+            is_unflushed,
         }
     }
 }

@@ -129,7 +129,7 @@ impl World {
             places: (0..swarm.brokers).map(|_| Place::new()).collect(),
             clients,
             group: Group::default(),
-            oracle: Oracle::default(),
+            oracle: Oracle::new(swarm.compacts),
             replaced: None,
             repaired_at: 0,
             calm_since: 0,

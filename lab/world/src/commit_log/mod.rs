@@ -1,8 +1,8 @@
-//! A client of a CommitLog that others wrote (kcat), and its judge: of rising numbers each is there, once and in order.
+//! Clients of a CommitLog that others wrote (kcat), and their judge: of rising numbers each is there, once and in order.
 
+mod witness;
 mod writer;
 
-use std::io::{BufRead, BufReader};
 use std::net::IpAddr;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::runtime::Runtime;
 
+use self::witness::Witness;
 use self::writer::Writer;
 use crate::names::program;
 use crate::progress::Progress;
@@ -34,7 +35,8 @@ pub struct Numbers {
 impl Default for Numbers {
     fn default() -> Self {
         Self {
-            rest: Duration::ZERO,
+            // The checker keeps every record.
+            rest: Duration::from_millis(2),
             nameserver: None,
             looks_every: Duration::from_millis(100),
         }
@@ -44,6 +46,7 @@ impl Default for Numbers {
 /// The client at work.
 struct Written {
     writer: Writer,
+    witness: Witness,
     progress: Arc<Progress>,
     addresses: Arc<Mutex<String>>,
     nameserver: Option<IpAddr>,
@@ -59,22 +62,28 @@ impl Workload for Numbers {
             looks_every,
         } = self;
         let first = addresses(&endpoints)?;
-        let writer = Writer::start(&first, rest, nameserver)?;
+        let witness = Witness::default();
+        let writer = Writer::start(&first, rest, nameserver, witness.clone())?;
         let (progress, over) = (Progress::begin(), Arc::<AtomicBool>::default());
         let addresses = Arc::new(Mutex::new(first));
         let (told, until, whom) = (progress.clone(), over.clone(), addresses.clone());
+        let follower = witness.clone();
         let looks = std::thread::spawn(move || {
             while !until.load(Ordering::Relaxed) {
                 let whom = whom.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 // Without an answer there may be more, and nobody knows.
                 if let Ok(end) = end(&whom, nameserver) {
                     told.count(end, 0);
+                    // The judge misses one that never began.
+                    let _ = follower.follow(&whom, nameserver);
                 }
                 std::thread::sleep(looks_every);
             }
+            follower.dismiss();
         });
         Ok(Box::new(Written {
             writer,
+            witness,
             progress,
             addresses,
             nameserver,
@@ -116,27 +125,8 @@ impl AtWork for Written {
             looks.is_some_and(|ended| ended.is_ok()),
             "a thread panicked"
         );
-        let mut reader = program("kcat", self.nameserver)
-            .args(["-b", &addresses(endpoints)?, "-C", "-t", TOPIC])
-            .args(["-p", "0", "-o", "beginning", "-e", "-q"])
-            .stdout(Stdio::piped())
-            .spawn()?;
-        let lines = BufReader::new(reader.stdout.take().context("its output")?).lines();
-        let mut next = 0_u64;
-        for line in lines {
-            let line = line?;
-            ensure!(
-                line == next.to_string(),
-                "{line} is read in the place of {next}"
-            );
-            next += 1;
-        }
-        let ended = reader.wait()?;
-        ensure!(ended.success(), "kcat: {ended}");
-        ensure!(next == written, "{next} of {written} records are read");
-        Ok(format!(
-            "all {written} records are there, once and in order"
-        ))
+        self.witness
+            .judge(&addresses(endpoints)?, self.nameserver, written)
     }
 }
 
@@ -144,6 +134,7 @@ impl AtWork for Written {
 impl Drop for Written {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
+        self.witness.dismiss();
     }
 }
 

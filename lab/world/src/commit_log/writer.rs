@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::TOPIC;
+use super::witness::Witness;
 use crate::names::program;
 
 /// So many records wait for their acknowledgement at most: as fast as the broker takes them, it gets more.
@@ -29,25 +30,34 @@ const AT_A_TIME: u64 = 100;
 pub struct Writer {
     child: Child,
     numbers: Option<JoinHandle<std::io::Result<u64>>>,
+    listener: Option<JoinHandle<()>>,
     over: Arc<AtomicBool>,
 }
 
 impl Writer {
-    pub fn start(addresses: &str, rest: Duration, nameserver: Option<IpAddr>) -> Result<Self> {
+    pub fn start(
+        addresses: &str,
+        rest: Duration,
+        nameserver: Option<IpAddr>,
+        witness: Witness,
+    ) -> Result<Self> {
         let mut child = program("kcat", nameserver)
-            .args(["-b", addresses, "-P", "-t", TOPIC, "-p", "0", "-E"])
+            .args(["-b", addresses, "-P", "-t", TOPIC, "-p", "0", "-E", "-vv"])
             .args(PATIENCE)
             .args(["-X", "enable.idempotence=true", "-X", IN_FLIGHT])
             .args(["-X", "reconnect.backoff.max.ms=200"])
             .stdin(Stdio::piped())
+            .stderr(Stdio::piped())
             .spawn()
             .context("please install kcat")?;
         let input = child.stdin.take().context("its input")?;
+        let told = child.stderr.take().context("what it tells")?;
         let over = Arc::<AtomicBool>::default();
         let until = Arc::clone(&over);
         Ok(Self {
             child,
             numbers: Some(std::thread::spawn(move || write(input, rest, &until))),
+            listener: Some(std::thread::spawn(move || witness.listen(told))),
             over,
         })
     }
@@ -59,6 +69,8 @@ impl Writer {
         let numbers = numbers.context("a thread panicked")?;
         let ended = self.child.wait()?;
         ensure!(ended.success(), "kcat: {ended}");
+        let listened = self.listener.take().and_then(|one| one.join().ok());
+        listened.context("a thread panicked")?;
         Ok(numbers?)
     }
 }

@@ -93,7 +93,7 @@ impl World {
             *sequences.entry(partition).or_default() += values.len() as i32;
             state.served.insert(partition);
             self.oracle
-                .acknowledged(partition, answer.base_offset, &values);
+                .acknowledged(client, (partition, answer.base_offset), &values);
             self.counters.add("batches acknowledged");
         }
     }
@@ -147,16 +147,13 @@ impl World {
                 }
                 let offset = record.offset;
                 assert!(
-                    (offset == *position || state.has_keys) && (offset < told || !is_known),
-                    "contiguity: {offset} follows, and not {position}, below {told}"
+                    offset < told || !is_known,
+                    "high watermark: {offset} is read, and it is {told}"
                 );
-                *position = offset + 1;
                 let text = std::str::from_utf8(record.value.or(record.key).unwrap_or_default());
                 let value = text.ok().and_then(|text| text.parse().ok()).unwrap_or(0);
-                match ends {
-                    true => self.oracle.read_again(partition, offset, value),
-                    false => self.oracle.read(partition, offset, value),
-                }
+                self.oracle.read(*position, (partition, offset), value);
+                *position = offset + 1;
                 if state.has_keys {
                     latest.insert((partition, key_of(value)), offset);
                 }
