@@ -26,6 +26,7 @@ pub struct Client {
     seeds: Vec<String>,
     /// If they speak TLS.
     trust: Option<Trust>,
+    patience: Duration,
     brokers: BTreeMap<i32, String>,
     lines: BTreeMap<String, Line>,
 }
@@ -44,9 +45,15 @@ impl Client {
         Self {
             seeds,
             trust,
+            patience: PATIENCE,
             brokers: BTreeMap::new(),
             lines: BTreeMap::new(),
         }
+    }
+
+    /// One that takes a broker for gone after so long.
+    pub fn waiting(self, patience: Duration) -> Self {
+        Self { patience, ..self }
     }
 
     /// These topics, or all; also learns where the brokers are.
@@ -144,7 +151,7 @@ impl Client {
     ) -> Result<R::Answer> {
         let asked = match self.lines.remove(address) {
             Some(line) => Ok(line),
-            None => Line::open(address, self.trust.as_ref()),
+            None => Line::open(address, self.trust.as_ref(), self.patience),
         };
         let asked = asked.and_then(|mut line| Ok((line.ask(version, request)?, line)));
         let (answer, line) = asked.with_context(|| format!("the broker at {address}"))?;
@@ -155,12 +162,12 @@ impl Client {
 }
 
 impl Line {
-    fn open(address: &str, trust: Option<&Trust>) -> Result<Self> {
+    fn open(address: &str, trust: Option<&Trust>, patience: Duration) -> Result<Self> {
         let found = address.to_socket_addrs()?.next();
         let found = found.context("no address has this name")?;
-        let stream = TcpStream::connect_timeout(&found, PATIENCE)?;
+        let stream = TcpStream::connect_timeout(&found, patience)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(patience))?;
         let stream: Box<dyn Stream> = match trust {
             Some(trust) => Box::new(trust.speak(stream, address)?),
             None => Box::new(stream),

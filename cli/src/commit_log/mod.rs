@@ -1,12 +1,12 @@
 //! `quorate log`: topics from a terminal. It speaks Kafka's protocol as any client does, and so also with Kafka itself.
 
 mod args;
-mod client;
+pub(crate) mod client;
 mod groups;
-mod read;
+pub(crate) mod read;
 mod show;
 mod tls;
-mod write;
+pub(crate) mod write;
 
 use std::io::{self, BufWriter, ErrorKind, stdout};
 use std::path::PathBuf;
@@ -101,7 +101,7 @@ async fn place(
     Ok((endpoints(resource)?, trust.transpose()?))
 }
 
-fn endpoints(resource: &Value) -> Result<Vec<String>> {
+pub(crate) fn endpoints(resource: &Value) -> Result<Vec<String>> {
     let endpoints = resource["status"]["endpoints"]["client"].as_array();
     let endpoints = endpoints.filter(|endpoints| !endpoints.is_empty());
     let endpoints = endpoints.context("no broker serves clients yet")?;

@@ -29,7 +29,11 @@ const PASSING: [ErrorCode; 7] = [
     ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
 ];
 
-struct Writer<'a> {
+/// Key and value; without a value the key is deleted.
+pub type Entry<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+
+/// A producer of one topic.
+pub struct Writer<'a> {
     client: &'a mut Client,
     topic: String,
     /// Who leads each partition.
@@ -42,15 +46,7 @@ struct Writer<'a> {
 
 /// Writes all lines; answers how many.
 pub fn produce(client: &mut Client, topic: &str, separator: Option<&str>) -> Result<u64> {
-    let mut writer = Writer {
-        client,
-        topic: topic.to_owned(),
-        leaders: Vec::new(),
-        producer: 0,
-        epoch: 0,
-        sequences: BTreeMap::new(),
-    };
-    writer.patiently(Writer::begin)?;
+    let mut writer = Writer::open(client, topic)?;
     let mut input = BufReader::with_capacity(TOGETHER, stdin().lock());
     let (mut written, mut turn) = (0, 0);
     loop {
@@ -59,12 +55,12 @@ pub fn produce(client: &mut Client, topic: &str, separator: Option<&str>) -> Res
             return Ok(written);
         }
         let partitions = writer.leaders.len();
-        let mut parts = BTreeMap::<usize, Vec<(Option<&[u8]>, &[u8])>>::new();
+        let mut parts = BTreeMap::<usize, Vec<Entry<'_>>>::new();
         for line in &lines {
             let (key, value) = split(line, separator)?;
             // Those without a key stay together: fewer and larger batches.
             let partition = key.map_or(turn % partitions, |key| home(key, partitions));
-            parts.entry(partition).or_default().push((key, value));
+            parts.entry(partition).or_default().push((key, Some(value)));
         }
         turn += 1;
         for (partition, records) in parts {
@@ -74,7 +70,20 @@ pub fn produce(client: &mut Client, topic: &str, separator: Option<&str>) -> Res
     }
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    pub fn open(client: &'a mut Client, topic: &str) -> Result<Self> {
+        let mut writer = Self {
+            client,
+            topic: topic.to_owned(),
+            leaders: Vec::new(),
+            producer: 0,
+            epoch: 0,
+            sequences: BTreeMap::new(),
+        };
+        writer.patiently(Self::begin)?;
+        Ok(writer)
+    }
+
     fn begin(&mut self) -> Result<()> {
         self.look()?;
         let request = InitProducerIdRequest::default();
@@ -101,12 +110,13 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn write(&mut self, partition: usize, records: &[(Option<&[u8]>, &[u8])]) -> Result<()> {
+    /// Answers the offset of the first one.
+    pub fn write(&mut self, partition: usize, records: &[Entry<'_>]) -> Result<i64> {
         let timestamp = Timestamp::now().as_millisecond();
         let records = records.iter().map(|(key, value)| NewRecord {
             timestamp,
             key: *key,
-            value: Some(value),
+            value: *value,
         });
         let records: Vec<_> = records.collect();
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
@@ -128,32 +138,33 @@ impl Writer<'_> {
             }],
             ..ProduceRequest::default()
         };
-        self.patiently(|writer| writer.send(partition, &request))?;
+        let first = self.patiently(|writer| writer.send(partition, &request))?;
         // After the highest number comes 0.
         let next = (i64::from(sequence) + records.len() as i64) & i64::from(i32::MAX);
         self.sequences.insert(partition, next as i32);
-        Ok(())
+        Ok(first)
     }
 
-    fn send(&mut self, partition: usize, request: &ProduceRequest) -> Result<()> {
+    fn send(&mut self, partition: usize, request: &ProduceRequest) -> Result<i64> {
         let leader = self.leaders.get(partition).copied().unwrap_or(-1);
         let answer = self.client.ask(leader, 9, request)?;
         let topic = answer.topics.first();
         let became = topic.and_then(|topic| topic.partitions.first());
         let became = became.context("the answer tells nothing")?;
         match became.error {
-            ErrorCode::NONE => Ok(()),
+            ErrorCode::NONE => Ok(became.base_offset),
             error if PASSING.contains(&error) => bail!("{error}"),
             error => Err(Refused(error).into()),
         }
     }
 
     /// Tries something again as long as it may pass.
-    fn patiently(&mut self, mut step: impl FnMut(&mut Self) -> Result<()>) -> Result<()> {
+    fn patiently<T>(&mut self, mut step: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
         let until = Instant::now() + PATIENCE;
         loop {
-            let Err(error) = step(self) else {
-                return Ok(());
+            let error = match step(self) {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
             };
             if Instant::now() > until || error.is::<Refused>() {
                 return Err(error.context(format!("topic {} takes nothing", self.topic)));

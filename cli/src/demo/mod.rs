@@ -1,6 +1,7 @@
 //! `quorate demo`: what a kind does, shown on processes of this machine and judged. Each kind has a file of its name here.
 
 mod cache;
+mod commit_log;
 mod rate_limiter;
 mod scene;
 
@@ -13,10 +14,11 @@ use crate::get::{lines, print};
 use crate::up::images;
 
 use cache::KIND as CACHES;
+use commit_log::KIND as LOGS;
 use rate_limiter::KIND as RATE_LIMITERS;
 use scene::{Demonstration, Kind, Scene};
 
-const KINDS: [&Kind; 2] = [&CACHES, &RATE_LIMITERS];
+const KINDS: [&Kind; 3] = [&CACHES, &LOGS, &RATE_LIMITERS];
 
 pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
     let kinds = match &args.kind {

@@ -1,0 +1,102 @@
+//! A table is written as a log of its changes, and made again of what compaction has left.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use rustix::process::Signal;
+
+use super::topic::{
+    Leader, PATIENCE, Record, TOPIC, Work, create, pod, read_all, wait, wait_in_sync,
+    wait_succeeded,
+};
+use crate::commit_log::write::Writer;
+use crate::demo::scene::{Claim, Scene};
+
+const KEYS: u32 = 1000;
+const BATCH: usize = 500;
+/// So many changes a round has.
+const ROUND: usize = 20_000;
+/// What is not compacted yet is a segment at most, or as much as was left.
+const LEFT: usize = ROUND / 2;
+const SETTINGS: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("segment.bytes", "32768")];
+
+type Table = BTreeMap<Vec<u8>, Vec<u8>>;
+
+pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
+    create(scene, 1, &SETTINGS).await?;
+    scene.say(format!("a topic keeps the latest value of each key; there are {KEYS}, and every tenth change deletes one"));
+    let (mut table, mut claims) = (Table::new(), Vec::new());
+    let rounds = if scene.brief { 1 } else { 4 };
+    for round in 1..=rounds {
+        let changes: Vec<_> = (0..ROUND).map(|_| change()).collect();
+        apply(&mut table, changes.clone());
+        write(scene, changes).await?;
+        scene.say(format!(
+            "{} changes are written, and the table has {} rows",
+            round * ROUND,
+            table.len()
+        ));
+        if round == 1 || round == rounds {
+            claims.push(rebuilt(scene, &table, wait_in_sync(scene).await?).await?);
+        }
+        scene.watch(5).await;
+    }
+    let leader = wait_in_sync(scene).await?;
+    scene.say(format!(
+        "{}, the leader, is asked to end: each replica has compacted by itself",
+        pod(leader)
+    ));
+    scene.signal(&pod(leader), Signal::TERM)?;
+    claims.push(rebuilt(scene, &table, wait_succeeded(scene, leader).await?).await?);
+    Ok(claims)
+}
+
+fn change() -> Record {
+    let key = format!("key {}", fastrand::u32(..KEYS));
+    let value = (fastrand::u8(..10) > 0).then(|| fastrand::u64(..).to_string());
+    (Some(key.into_bytes()), value.map(String::into_bytes))
+}
+
+fn apply(table: &mut Table, changes: impl IntoIterator<Item = Record>) {
+    for (key, value) in changes {
+        let key = key.unwrap_or_default();
+        match value {
+            Some(value) => table.insert(key, value),
+            None => table.remove(&key),
+        };
+    }
+}
+
+async fn write(scene: &Scene, changes: Vec<Record>) -> Result<()> {
+    let work = Work::start(scene, PATIENCE, move |client| {
+        let mut writer = Writer::open(client, TOPIC)?;
+        for batch in changes.chunks(BATCH) {
+            let entries = batch
+                .iter()
+                .map(|(key, value)| (key.as_deref(), value.as_deref()));
+            writer.write(0, &entries.collect::<Vec<_>>())?;
+        }
+        Ok(())
+    });
+    work.await?.ended().await
+}
+
+/// Makes a table of the log, once that has shrunk, and holds it against the one that was written.
+async fn rebuilt(scene: &Scene, written: &Table, leader: Leader) -> Result<Claim> {
+    let log = wait(scene, "the log has shrunk", |client| {
+        Ok(Some(read_all(client)?).filter(|log| log.len() <= LEFT))
+    });
+    let log = log.await?;
+    let (left, mut table) = (log.len(), Table::new());
+    scene.say(format!(
+        "{left} records are left of them on {}",
+        pod(leader)
+    ));
+    apply(&mut table, log.into_values());
+    let words = format!(
+        "{left} records on {} give the same {} rows as all that was written",
+        pod(leader),
+        written.len()
+    );
+    Ok(Claim::new(table == *written, words))
+}

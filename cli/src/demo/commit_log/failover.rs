@@ -1,0 +1,65 @@
+//! Leaders go in three ways under a producer.
+
+use anyhow::Result;
+use rustix::process::Signal;
+
+use super::load::Load;
+use super::topic::{create, pod, read_all, wait, wait_in_sync, wait_succeeded};
+use crate::demo::scene::{Claim, Scene};
+
+const FAULTS: [(Signal, &str); 3] = [
+    (Signal::KILL, "killed, and started anew"),
+    (Signal::STOP, "stopped: it is there, and answers nobody"),
+    (Signal::TERM, "asked to end: it has others lead first"),
+];
+
+pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
+    create(scene, 1, &[]).await?;
+    scene.say("three brokers keep a partition; a record is acknowledged when it is on the disks of all that are in sync");
+    let load = Load::start(scene, 1).await?;
+    scene.say("a producer writes rising numbers, and sends again what is not acknowledged");
+    for (signal, words) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
+        scene.watch(10).await;
+        let leader = wait_in_sync(scene).await?;
+        load.wait_written(scene).await?;
+        let name = pod(leader);
+        scene.say(format!("{name}, the leader, is {words}"));
+        scene.signal(&name, *signal)?;
+        let successor = wait_succeeded(scene, leader).await?;
+        scene.say(format!(
+            "{} leads, in epoch {}",
+            pod(successor),
+            successor.epoch
+        ));
+        let waited = load.wait_written(scene).await?;
+        scene.say(format!("the producer has waited for {waited:.1} s"));
+        if *signal == Signal::STOP {
+            // The host may have taken it for dead, and started it anew.
+            let _ = scene.signal(&name, Signal::CONT);
+            scene.say(format!(
+                "{name} goes on, and has to learn that it leads no more"
+            ));
+        }
+        wait_in_sync(scene).await?;
+        scene.say(format!("{name} has all records again"));
+    }
+    scene.watch(5).await;
+    let written = load.end().await?;
+    let read = wait(scene, "all is read", |client| read_all(client).map(Some)).await?;
+    let is_there = written
+        .iter()
+        .all(|(spot, one)| read.get(spot) == Some(one));
+    Ok(vec![
+        Claim::new(
+            is_there,
+            format!(
+                "all {} records are where their producer heard that they are",
+                written.len()
+            ),
+        ),
+        Claim::new(
+            read.len() == written.len(),
+            format!("none is there twice: the log has {}", read.len()),
+        ),
+    ])
+}

@@ -1,0 +1,72 @@
+//! A producer that writes rising numbers to all partitions in turn, and keeps where each is said to be.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+
+use super::topic::{PATIENCE, Record, Spot, TOPIC, Work};
+use crate::commit_log::write::Writer;
+use crate::demo::scene::Scene;
+
+const BATCH: u64 = 20;
+const REST: Duration = Duration::from_millis(10);
+
+#[derive(Default)]
+struct Shared {
+    is_over: AtomicBool,
+    acknowledged: AtomicU64,
+    longest_ms: AtomicU64,
+}
+
+/// See the module.
+pub struct Load {
+    shared: Arc<Shared>,
+    work: Work<BTreeMap<Spot, Record>>,
+}
+
+impl Load {
+    pub async fn start(scene: &Scene, partitions: i32) -> Result<Self> {
+        let shared = Arc::<Shared>::default();
+        let told = Arc::clone(&shared);
+        let work = Work::start(scene, PATIENCE, move |client| {
+            let (mut writer, mut written) = (Writer::open(client, TOPIC)?, BTreeMap::new());
+            for partition in (0..partitions).cycle() {
+                if told.is_over.load(Relaxed) {
+                    break;
+                }
+                let numbers = (told.acknowledged.load(Relaxed)..).take(BATCH as usize);
+                let values: Vec<_> = numbers.map(|one| one.to_string().into_bytes()).collect();
+                let entries: Vec<_> = values.iter().map(|one| (None, Some(&one[..]))).collect();
+                let begun = Instant::now();
+                let first = writer.write(partition as usize, &entries)?;
+                told.longest_ms
+                    .fetch_max(begun.elapsed().as_millis() as u64, Relaxed);
+                told.acknowledged.fetch_add(BATCH, Relaxed);
+                let placed = (first..).zip(values);
+                written.extend(placed.map(|(at, value)| ((partition, at), (None, Some(value)))));
+                std::thread::sleep(REST);
+            }
+            Ok(written)
+        });
+        let work = work.await?;
+        Ok(Self { shared, work })
+    }
+
+    /// Waits until more is acknowledged; the longest that a batch took since the last time, in seconds.
+    pub async fn wait_written(&self, scene: &Scene) -> Result<f64> {
+        let acknowledged = || self.shared.acknowledged.load(Relaxed);
+        let wanted = acknowledged() + 10 * BATCH;
+        let more = async || Ok((acknowledged() >= wanted).then_some(()));
+        scene.wait("records are acknowledged", more).await?;
+        Ok(self.shared.longest_ms.swap(0, Relaxed) as f64 / 1000.0)
+    }
+
+    /// Ends it; all that was acknowledged.
+    pub async fn end(self) -> Result<BTreeMap<Spot, Record>> {
+        self.shared.is_over.store(true, Relaxed);
+        self.work.ended().await
+    }
+}

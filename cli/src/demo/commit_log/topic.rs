@@ -1,0 +1,166 @@
+//! The topic of a demonstration, and clients of it that work beside the narration.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_kafka::ErrorCode;
+use quorate_kafka::apis::*;
+use tokio::sync::oneshot;
+
+use crate::commit_log::client::Client;
+use crate::commit_log::endpoints;
+use crate::commit_log::read::{MOST_UNPACKED, Place, places, read};
+use crate::demo::scene::Scene;
+
+pub const TOPIC: &str = "shown";
+const BROKERS: usize = 3;
+/// A broker that is stopped refuses nobody: clients must tire of it.
+pub const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A partition and an offset in it.
+pub type Spot = (i32, i64);
+/// Key and value.
+pub type Record = (Option<Vec<u8>>, Option<Vec<u8>>);
+
+/// A client on a thread of its own, which nobody waits for when the program ends.
+pub struct Work<T>(oneshot::Receiver<Result<T>>);
+
+impl<T: Send + 'static> Work<T> {
+    pub async fn start(
+        scene: &Scene,
+        patience: Duration,
+        work: impl FnOnce(&mut Client) -> Result<T> + Send + 'static,
+    ) -> Result<Self> {
+        let addresses = endpoints(&scene.resource().await?)?;
+        let (done, result) = oneshot::channel();
+        std::thread::spawn(move || {
+            let _ = done.send(work(&mut Client::new(addresses, None).waiting(patience)));
+        });
+        Ok(Self(result))
+    }
+
+    pub async fn ended(self) -> Result<T> {
+        self.0.await.context("a client panicked")?
+    }
+}
+
+/// Asks brokers until they give what is waited for.
+pub async fn wait<T: Send + 'static>(
+    scene: &Scene,
+    what: &str,
+    ask: impl Fn(&mut Client) -> Result<Option<T>> + Clone + Send + 'static,
+) -> Result<T> {
+    let asked = async || {
+        Work::start(scene, PATIENCE, ask.clone())
+            .await?
+            .ended()
+            .await
+    };
+    scene.wait(what, asked).await
+}
+
+/// Makes it, with these settings.
+pub async fn create(scene: &Scene, partitions: i32, settings: &[(&str, &str)]) -> Result<()> {
+    let settings = settings.iter().map(|(name, value)| NewSetting {
+        name: (*name).to_owned(),
+        value: Some((*value).to_owned()),
+    });
+    let request = CreateTopicsRequest {
+        topics: vec![NewTopic {
+            name: TOPIC.into(),
+            partitions,
+            replicas: BROKERS as i16,
+            settings: settings.collect(),
+            ..NewTopic::default()
+        }],
+        ..CreateTopicsRequest::default()
+    };
+    let create = move |client: &mut Client| {
+        let made = client.ask_any(5, &request)?.topics.pop();
+        let error = made.context("the answer tells nothing")?.error;
+        let is_there = [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&error);
+        ensure!(is_there, "{error}");
+        Ok(Some(()))
+    };
+    wait(scene, "the topic is made", create).await
+}
+
+fn described(client: &mut Client) -> Result<Vec<MetadataTopic>> {
+    client.topics(Some(&[TOPIC.to_owned()]), false)
+}
+
+fn first_partition(client: &mut Client) -> Result<MetadataPartition> {
+    let topics = described(client)?.into_iter();
+    let mut partitions = topics.flat_map(|topic| topic.partitions);
+    partitions.next().context("it has no partition")
+}
+
+/// Who leads its first partition, and in which epoch.
+#[derive(Clone, Copy)]
+pub struct Leader {
+    pub broker: i32,
+    pub epoch: i32,
+}
+
+async fn wait_led(
+    scene: &Scene,
+    what: &str,
+    is_so: impl Fn(&MetadataPartition) -> bool + Clone + Send + 'static,
+) -> Result<Leader> {
+    wait(scene, what, move |client| {
+        let first = first_partition(client)?;
+        let (broker, epoch) = (first.leader, first.leader_epoch);
+        Ok((broker >= 0 && is_so(&first)).then_some(Leader { broker, epoch }))
+    })
+    .await
+}
+
+/// Once every broker has all of that partition.
+pub async fn wait_in_sync(scene: &Scene) -> Result<Leader> {
+    let have_all = |first: &MetadataPartition| first.in_sync.len() == BROKERS;
+    wait_led(scene, "all replicas are in sync", have_all).await
+}
+
+/// Once its epoch is over. One that is back before it is missed may lead in the next.
+pub async fn wait_succeeded(scene: &Scene, old: Leader) -> Result<Leader> {
+    let is_later = move |first: &MetadataPartition| first.leader_epoch > old.epoch;
+    wait_led(scene, "the next one leads", is_later).await
+}
+
+/// Its pod.
+pub fn pod(leader: Leader) -> String {
+    format!("demo-clg-{}", leader.broker)
+}
+
+/// Its partitions, from their beginning.
+pub fn beginnings(client: &mut Client) -> Result<Vec<Place>> {
+    let topics = described(client)?;
+    places(client, &topics)
+}
+
+/// What follows in these partitions; it is waited for a moment.
+pub fn read_on(client: &mut Client, places: &mut [Place]) -> Result<BTreeMap<Spot, Record>> {
+    let mut records = BTreeMap::new();
+    read(client, places, 50, |place, batch| {
+        let is_read = batch.each(MOST_UNPACKED, |record, _| {
+            if record.offset >= place.next {
+                let owned = |part: Option<&[u8]>| part.map(<[u8]>::to_vec);
+                let spot = (place.index, record.offset);
+                records.insert(spot, (owned(record.key), owned(record.value)));
+            }
+        });
+        ensure!(is_read, "a batch cannot be read");
+        Ok(())
+    })?;
+    Ok(records)
+}
+
+/// All that it has.
+pub fn read_all(client: &mut Client) -> Result<BTreeMap<Spot, Record>> {
+    let (mut places, mut records) = (beginnings(client)?, BTreeMap::new());
+    while places.iter().any(|place| place.next < place.end) {
+        records.extend(read_on(client, &mut places)?);
+    }
+    Ok(records)
+}
