@@ -8,11 +8,12 @@ use quorate_world::commit_log::TOPIC;
 use quorate_world::{Expect, Member, signal, soaks};
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::{DEADLINE, KIND, Log, READ, RECORDS, numbers, path};
 use crate::turn::turn;
 
-const BROKERS: usize = 3;
+pub const BROKERS: usize = 3;
 
 /// The resource with so many brokers, which log so much.
 fn resource(brokers: usize, filter: &str) -> String {
@@ -25,8 +26,15 @@ fn resource(brokers: usize, filter: &str) -> String {
 }
 
 impl Log {
+    /// Three brokers, once they are Ready.
+    pub(super) fn of_several(folder: TempDir) -> Result<Self> {
+        let file = folder.path().join("resource.yaml");
+        std::fs::write(&file, resource(BROKERS, "info"))?;
+        Self::start(path(&file)?, folder)
+    }
+
     /// The leader of what is written to, and how many replicas are in sync.
-    fn partition(&self, addresses: &str) -> Result<(i64, usize)> {
+    pub(super) fn partition(&self, addresses: &str) -> Result<(i64, usize)> {
         let said = self.paste(&[&format!("kcat -b {addresses} -L -J -t {TOPIC}")])?;
         let said: Value = serde_json::from_str(&said)?;
         let partition = &said["topics"][0]["partitions"][0];
@@ -35,7 +43,7 @@ impl Log {
         Ok((leader, in_sync.len()))
     }
 
-    fn wait_in_sync(&self, addresses: &str) -> Result<i64> {
+    pub(super) fn wait_in_sync(&self, addresses: &str) -> Result<i64> {
         let mut leader = -1;
         self.up.wait("all replicas are in sync", DEADLINE, || {
             let (leads, in_sync) = self.partition(addresses)?;
@@ -52,7 +60,7 @@ impl Log {
         self.up.run(&["scale", target, "--replicas", &brokers])
     }
 
-    fn broker(&self, number: i64) -> Result<Member> {
+    pub(super) fn broker(&self, number: i64) -> Result<Member> {
         let mut members = self.up.members()?.into_iter();
         let found = members.find(|member| member.name == format!("demo-clg-{number}"));
         found.with_context(|| format!("broker {number} has no process"))

@@ -2,6 +2,7 @@
 //! broker is killed under it.
 
 mod brokers;
+mod faults;
 mod librdkafka;
 mod suites;
 mod terminal;
