@@ -1,6 +1,7 @@
 //! The data thread: one engine, and every connection that speaks to it.
 
 mod answer;
+mod budget;
 mod chosen;
 mod clients;
 mod cluster;
