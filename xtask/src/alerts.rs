@@ -245,6 +245,14 @@ fn what_goes_on_by_itself_asks_whether_the_budget_burns_as_fast_as_for_a_page() 
         if !goes_on {
             continue;
         }
+        // A schedule leaves that to the operator, whose refusal a person can override.
+        if text.contains("kind: Schedule\n") {
+            let refused = "quorate_operator_chaos_refused";
+            let metrics = fs::read_to_string(root.join("operator/manager/src/metrics.rs")).unwrap();
+            let is_asked = text.contains(&format!("{refused}{{resource="));
+            assert!(is_asked && metrics.contains(refused), "{path}");
+            continue;
+        }
         let rules = fs::read_to_string(root.join(format!("slo/{app}.yaml"))).unwrap();
         let (_, burns) = text.split_once(series).unwrap();
         let (burns, _) = burns.split_once(')').unwrap();
