@@ -339,7 +339,10 @@ mod tests {
             let events = events().new_tree(&mut runner).unwrap().current();
             found += usize::from(run(&events, LEASE / 2).0);
             decided += run(&events, LAPSE).1;
+            if found > 0 && decided > 10_000 {
+                return;
+            }
         }
-        assert!(found > 0 && decided > 10_000, "{found}, {decided}");
+        panic!("{found}, {decided}");
     }
 }
