@@ -23,7 +23,7 @@ use crate::supervisor::Supervisor;
 const LEAST_PAUSE: Duration = Duration::from_millis(200);
 /// With nothing heard, a resource is looked at again after this.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// The controllers look at everything this often at least after a change, and ever more seldom while none follows.
+/// The controllers look at everything this often at least.
 const LEAST_ROUNDS: Duration = Duration::from_secs(1);
 /// After a failure of the host.
 const RETRY: Duration = Duration::from_millis(500);
@@ -35,7 +35,6 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<Run>) {
     let mut supervisors: JoinSet<ObjectKey> = JoinSet::new();
     let mut supervised = BTreeSet::new();
     let mut resources = Reconcilers::default();
-    let mut changed = Instant::now();
     loop {
         changes.mark_unchanged();
         run.mark_unchanged();
@@ -64,12 +63,11 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<Run>) {
                 return;
             }
         }
-        let pause = (changed.elapsed() / 3).clamp(LEAST_ROUNDS, LONGEST_PAUSE);
         tokio::select! {
-            _ = changes.changed() => changed = Instant::now(),
+            _ = changes.changed() => {}
             _ = run.changed() => {}
             // `minReadySeconds` passes without a change of any object.
-            () = sleep(pause), if supervising => {}
+            () = sleep(LEAST_ROUNDS), if supervising => {}
             Some(ended) = supervisors.join_next() => {
                 if let Ok(key) = ended {
                     supervised.remove(&key);
