@@ -1,17 +1,17 @@
-//! One broker beside Kafka itself: the same machine, the same generator (Kafka's own), in turns.
+//! Brokers beside Kafka itself: the same machine, the same generator (Kafka's own), in turns.
 
 mod peer;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 
 use super::out::Out;
 use super::{probe, usage};
 use peer::{Kafka, Peer};
 
-/// A broker of a CommitLog beside one of Kafka's, by Kafka's own producer and consumer.
+/// Brokers of a CommitLog beside Kafka's, by Kafka's own producer and consumer.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Wants Java 17 and Maven. Example:\n  cargo xtask bench commit-log --rounds 3"
@@ -31,6 +31,9 @@ pub struct Bench {
 /// What is measured.
 struct Cell {
     name: &'static str,
+    /// Each of them keeps every partition.
+    brokers: usize,
+    partitions: u32,
     /// Bytes of a record, and how many there are.
     bytes: u64,
     records: u64,
@@ -40,104 +43,144 @@ struct Cell {
     settings: Option<&'static [&'static str]>,
 }
 
-const LARGE: [&str; 3] = [
-    "batch.size=262144",
-    "linger.ms=5",
-    "enable.idempotence=false",
-];
+const LARGE: Cell = Cell {
+    name: "100 B, large batches",
+    brokers: 1,
+    partitions: 1,
+    bytes: 100,
+    records: 5_000_000,
+    pace: None,
+    settings: Some(&[
+        "batch.size=262144",
+        "linger.ms=5",
+        "enable.idempotence=false",
+    ]),
+};
 
-const CELLS: [Cell; 6] = [
-    Cell {
-        name: "100 B, large batches",
-        bytes: 100,
-        records: 5_000_000,
-        pace: None,
-        settings: Some(&LARGE),
-    },
+const CELLS: [Cell; 8] = [
+    LARGE,
     Cell {
         name: "the same, consumed",
-        bytes: 100,
-        records: 5_000_000,
-        pace: None,
         settings: None,
+        ..LARGE
     },
     Cell {
         name: "1 KiB, large batches",
         bytes: 1024,
         records: 500_000,
-        pace: None,
-        settings: Some(&LARGE),
+        ..LARGE
     },
     Cell {
         name: "100 B, idempotent",
-        bytes: 100,
-        records: 5_000_000,
-        pace: None,
         settings: Some(&[
             "batch.size=262144",
             "linger.ms=5",
             "enable.idempotence=true",
         ]),
+        ..LARGE
     },
     Cell {
         name: "100 B, one a batch",
-        bytes: 100,
-        records: 100_000,
-        pace: None,
+        records: 50_000,
         settings: Some(&["batch.size=0", "linger.ms=0", "enable.idempotence=false"]),
+        ..LARGE
     },
     Cell {
         name: "100 B, 100,000/s",
-        bytes: 100,
         records: 1_500_000,
         pace: Some(100_000),
         settings: Some(&["linger.ms=1", "enable.idempotence=false"]),
+        ..LARGE
+    },
+    Cell {
+        name: "1,000 partitions",
+        partitions: 1000,
+        settings: Some(&["linger.ms=5", "enable.idempotence=false"]),
+        ..LARGE
+    },
+    Cell {
+        name: "100 B, three replicas",
+        brokers: 3,
+        ..LARGE
     },
 ];
+
+/// Who is measured.
+struct Row<'a> {
+    name: &'static str,
+    peer: &'a Peer,
+    /// Whether what is acknowledged is on the disk.
+    syncs: bool,
+}
 
 impl Bench {
     /// Runs it.
     pub fn run(&self) -> Result<()> {
         let release = crate::release_folder()?;
-        // Beside the binaries: the same disk as a user's, and not a tmpfs.
-        let folder = tempfile::Builder::new()
-            .prefix("bench-")
-            .tempdir_in(&release)?;
         let kafka = Kafka::get()?;
         let mut out = Out::default();
         out.line(&format!(
-            "one broker, {} cores for it and its clients, acks=all, Kafka {} as it comes and with a sync for each append",
+            "{} cores for brokers and clients, acks=all, Kafka {} as it comes and with a sync for each append; CPU of all brokers, RSS of the largest",
             std::thread::available_parallelism()?,
             peer::VERSION
         ))?;
-        out.line(&probe::fsync(folder.path(), "before")?)?;
-        out.line(&format!(
-            "{:<22} {:<14} {:>11} {:>9} {:>9} {:>12} {:>7}",
-            "what", "broker", "records/s", "p50 ms", "p99 ms", "CPU us/rec", "RSS MB"
-        ))?;
-        let peers = [
-            Peer::ours(&release, folder.path())?,
-            Peer::kafka(&kafka, folder.path(), false)?,
-            Peer::kafka(&kafka, folder.path(), true)?,
-        ];
-        for (number, cell) in CELLS.iter().enumerate() {
-            for round in 0..self.rounds {
-                for peer in &peers {
-                    // What is consumed is what was produced last.
-                    let topic = number - usize::from(cell.settings.is_none());
-                    let topic = format!("bench-{topic}-{round}");
-                    out.line(&self.measure(cell, &kafka, peer, &topic)?)?;
-                }
-            }
+        for cells in CELLS.chunk_by(|one, next| one.brokers == next.brokers) {
+            // Beside the binaries: the same disk as a user's, and not a tmpfs.
+            let folder = tempfile::Builder::new()
+                .prefix("bench-")
+                .tempdir_in(&release)?;
+            let (folder, brokers) = (folder.path(), cells[0].brokers);
+            out.line(&probe::fsync(folder, "before")?)?;
+            let ours = Peer::ours(&release, folder, brokers)?;
+            let theirs = Peer::kafka(&kafka, folder, brokers)?;
+            out.line(&format!(
+                "{brokers} broker(s), from start to serving: ours {:.2} s, Kafka {:.2} s",
+                ours.started_in.as_secs_f64(),
+                theirs.started_in.as_secs_f64()
+            ))?;
+            let rows = [
+                ("ours", &ours, true),
+                ("Kafka", &theirs, false),
+                ("Kafka, synced", &theirs, true),
+            ];
+            let rows = rows.map(|(name, peer, syncs)| Row { name, peer, syncs });
+            self.compare(cells, &rows, &kafka, &mut out)?;
+            out.line(&probe::fsync(folder, "after")?)?;
         }
-        out.line(&probe::fsync(folder.path(), "after")?)?;
         out.keep(self.output.as_deref())
     }
 
-    fn measure(&self, cell: &Cell, kafka: &Kafka, peer: &Peer, topic: &str) -> Result<String> {
+    fn compare(
+        &self,
+        cells: &[Cell],
+        rows: &[Row<'_>],
+        kafka: &Kafka,
+        out: &mut Out,
+    ) -> Result<()> {
+        out.line(&format!(
+            "{:<22} {:<14} {:>11} {:>7} {:>7} {:>9} {:>12} {:>7}",
+            "what", "broker", "records/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/rec", "RSS MB"
+        ))?;
+        for (number, cell) in cells.iter().enumerate() {
+            // What is consumed is what was produced last.
+            let number = number - usize::from(cell.settings.is_none());
+            for round in 0..self.rounds {
+                for row in rows {
+                    let topic = format!("bench-{number}-{}", row.syncs);
+                    if round == 0 && cell.settings.is_some() {
+                        create(kafka, row, cell, &topic)?;
+                    }
+                    out.line(&self.measure(cell, kafka, row, &topic)?)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn measure(&self, cell: &Cell, kafka: &Kafka, row: &Row<'_>, topic: &str) -> Result<String> {
         let records = (cell.records * self.percent / 100).max(1);
-        let pids = [peer.pid()?];
-        let before = usage::cpu(&pids)?;
+        let peer = row.peer;
+        let before = usage::cpu(&peer.pids)?;
         let found = match cell.settings {
             Some(settings) => {
                 let load = Produced {
@@ -151,26 +194,45 @@ impl Bench {
             }
             None => consume(kafka, peer, topic, records)?,
         };
-        let used = usage::cpu(&pids)?.saturating_sub(before);
-        let latency = |ms: Option<f64>| ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0}"));
+        let used = usage::cpu(&peer.pids)?.saturating_sub(before);
+        let [p50, p99, p999] = found
+            .latencies
+            .map(|ms| ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0}")));
         Ok(format!(
-            "{:<22} {:<14} {:>11.0} {:>9} {:>9} {:>12.2} {:>7.0}",
+            "{:<22} {:<14} {:>11.0} {p50:>7} {p99:>7} {p999:>9} {:>12.2} {:>7.0}",
             cell.name,
-            peer.name,
+            row.name,
             found.per_second,
-            latency(found.p50),
-            latency(found.p99),
             used.as_secs_f64() * 1e6 / records as f64,
-            usage::rss_max(&pids)? as f64 / 1e6
+            usage::rss_max(&peer.pids)? as f64 / 1e6
         ))
     }
+}
+
+/// The same topic for all: what each would make by itself differs.
+fn create(kafka: &Kafka, row: &Row<'_>, cell: &Cell, topic: &str) -> Result<()> {
+    let arguments = format!(
+        "--bootstrap-server {} --create --topic {topic} --partitions {} --replication-factor {} --config flush.messages={}",
+        row.peer.address,
+        cell.partitions,
+        cell.brokers,
+        if row.syncs { 1 } else { i64::MAX }
+    );
+    let arguments: Vec<_> = arguments.split(' ').collect();
+    kafka.run("org.apache.kafka.tools.TopicCommand", &arguments)?;
+    // Kafka makes the partitions after it has answered, and tells where they end when they are there.
+    if cell.partitions > 1 {
+        let arguments = ["--bootstrap-server", &row.peer.address, "--topic", topic];
+        kafka.run("org.apache.kafka.tools.GetOffsetShell", &arguments)?;
+    }
+    Ok(())
 }
 
 /// What a generator says in the end.
 struct Found {
     per_second: f64,
-    p50: Option<f64>,
-    p99: Option<f64>,
+    /// p50, p99 and p99.9, in whole milliseconds.
+    latencies: [Option<f64>; 3],
 }
 
 struct Produced<'a> {
@@ -188,9 +250,17 @@ impl Produced<'_> {
         let mut arguments = vec!["--topic", self.topic, "--num-records", &numbers[0]];
         arguments.extend(["--record-size", &numbers[1], "--throughput", &numbers[2]]);
         arguments.extend(["--bootstrap-server", &peer.address]);
+        // Where latency is claimed, that of a generator which has only begun is left out.
+        let warming = (self.records / 3).to_string();
+        if self.pace.is_some() {
+            arguments.extend(["--warmup-records", &warming]);
+        }
         arguments.extend(["--command-property", "acks=all"]);
         arguments.extend(self.settings);
         let said = kafka.run("org.apache.kafka.tools.ProducerPerformance", &arguments)?;
+        // It ends well whatever was refused.
+        let all = format!("{} records sent", self.records);
+        ensure!(said.lines().any(|line| line.starts_with(&all)), "{said}");
         let last = said.lines().rfind(|line| line.contains("99.9th"));
         let last = last.with_context(|| said.clone())?;
         // `N records sent, N records/sec (N MB/sec), N ms avg latency, N ms max latency, N ms 50th, ...`
@@ -201,8 +271,7 @@ impl Produced<'_> {
         };
         Ok(Found {
             per_second: before("records/sec")?,
-            p50: Some(before("ms 50th")?),
-            p99: Some(before("ms 99th")?),
+            latencies: [before("ms 50th")?, before("ms 99th")?, before("ms 99.9th")?].map(Some),
         })
     }
 }
@@ -225,7 +294,6 @@ fn consume(kafka: &Kafka, peer: &Peer, topic: &str, records: u64) -> Result<Foun
     let per_second = last.and_then(|line| line.rsplit(',').next()?.trim().parse().ok());
     Ok(Found {
         per_second: per_second.with_context(|| said.clone())?,
-        p50: None,
-        p99: None,
+        latencies: [None; 3],
     })
 }
