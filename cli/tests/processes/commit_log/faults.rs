@@ -1,13 +1,20 @@
 //! Three brokers under the faults that are no kill.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
 use anyhow::{Context, Result, ensure};
 use quorate_world::commit_log::TOPIC;
-use quorate_world::{Crash, Expect, Forgetful, Load};
+use quorate_world::{Crash, Cut, Expect, Forgetful, Load, signal};
+use rustix::process::Signal;
 
+use super::brokers::BROKERS;
 use super::{DEADLINE, KIND, Log, READ, numbers};
 use crate::turn::turn;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
+/// Where a segment is damaged: all around it was acknowledged before the first fault.
+const DAMAGED_AT: usize = 100_000;
 
 impl Log {
     /// Under load, of which a group has read some.
@@ -17,10 +24,49 @@ impl Log {
         Ok((load, addresses))
     }
 
+    /// As the others tell it.
+    fn wait_succeeded(&self, old: i64) -> Result<()> {
+        let other = self.broker((old + 1) % BROKERS as i64)?.address;
+        self.up.wait("another one leads", DEADLINE, || {
+            let (leader, _) = self.partition(&format!("{other}:9092"))?;
+            Ok(leader >= 0 && leader != old)
+        })
+    }
+
     fn wait_well(&self, addresses: &str) -> Result<()> {
         self.wait_in_sync(addresses)?;
         self.up.wait_ready(KIND, "demo", DEADLINE)
     }
+}
+
+#[test]
+#[ignore = "it takes a minute: make soak PART=processes"]
+fn records_outlive_a_leader_that_is_stopped_or_cut_off() -> Result<()> {
+    let _turn = turn();
+    let log = Log::of_several(tempfile::tempdir()?)?;
+    let (load, addresses) = log.loaded()?;
+    let leader = log.wait_in_sync(&addresses)?;
+    load.window("leader stopped", Expect::Service, || {
+        let pid = log.broker(leader)?.pid;
+        signal(pid, Signal::STOP)?;
+        let served = log
+            .wait_succeeded(leader)
+            .and_then(|()| load.wait_served_meanwhile());
+        signal(pid, Signal::CONT)?;
+        served?;
+        log.wait_well(&addresses)
+    })?;
+    let leader = log.wait_in_sync(&addresses)?;
+    load.window("leader cut off from the others", Expect::Service, || {
+        let own = log.broker(leader)?.address;
+        let all = log.up.members()?.into_iter().map(|member| member.address);
+        let cut = Cut::between(own, &all.filter(|one| *one != own).collect::<Vec<_>>())?;
+        log.wait_succeeded(leader)?;
+        load.wait_served_meanwhile()?;
+        cut.heal()?;
+        log.wait_well(&addresses)
+    })?;
+    log.judge(load)
 }
 
 #[test]
@@ -50,5 +96,42 @@ fn records_outlive_full_disks_and_the_loss_of_all_power() -> Result<()> {
         disk.set_capacity(CAPACITY_BYTES);
         log.wait_well(&addresses)
     })?;
+    log.judge(load)
+}
+
+#[test]
+#[ignore = "it takes a minute: make soak PART=processes"]
+fn a_segment_that_is_damaged_or_cut_short_is_fetched_anew() -> Result<()> {
+    let _turn = turn();
+    let log = Log::of_several(tempfile::tempdir()?)?;
+    let (load, addresses) = log.loaded()?;
+    for (role, after_leader) in [("leader", 0), ("follower", 1)] {
+        for (what, is_flip) in [("has a bit flipped", true), ("is cut short", false)] {
+            let leader = log.wait_in_sync(&addresses)?;
+            let broker = log.broker((leader + after_leader) % BROKERS as i64)?;
+            let of_it = format!("find state/volumes -path '*{}*/topics/*.log'", broker.name);
+            let largest = log.paste(&[&format!("ls -S $({of_it}) | head -1")])?;
+            let segment = log.folder.path().join(largest.trim());
+            let whole = std::fs::read(&segment)?;
+            let whole = whole.get(..2 * DAMAGED_AT).context("a short segment")?;
+            load.window(
+                &format!("a {role}'s segment {what}"),
+                Expect::Service,
+                || {
+                    let file = File::options().write(true).open(&segment)?;
+                    match is_flip {
+                        true => file.write_all_at(&[whole[DAMAGED_AT] ^ 4], DAMAGED_AT as u64)?,
+                        false => file.set_len(DAMAGED_AT as u64)?,
+                    }
+                    // A start looks at once, and the scrubber within a day.
+                    signal(broker.pid, Signal::KILL)?;
+                    log.up.wait("it is as it was", DEADLINE, || {
+                        Ok(std::fs::read(&segment)?.starts_with(whole))
+                    })?;
+                    log.wait_well(&addresses)
+                },
+            )?;
+        }
+    }
     log.judge(load)
 }

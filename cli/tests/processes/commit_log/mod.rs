@@ -3,6 +3,7 @@
 
 mod brokers;
 mod faults;
+mod java;
 mod librdkafka;
 mod suites;
 mod terminal;

@@ -1,0 +1,119 @@
+//! Kafka's own programs, as Maven has them, on three brokers of which one is killed meanwhile.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
+use quorate_world::signal;
+use rustix::process::Signal;
+use serde_json::Value;
+
+use super::{DEADLINE, Log, TOPIC, numbers};
+use crate::shell::{kept, run};
+use crate::turn::turn;
+
+const GET: &str = r#"
+echo '<project><modelVersion>4.0.0</modelVersion><groupId>dev.quorate</groupId><artifactId>clients</artifactId><version>1</version>
+<dependencies><dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>4.4.0</version></dependency>
+</dependencies></project>' >pom.xml
+mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=.
+"#;
+const RECORDS: usize = 20_000;
+
+/// Partition, offset and value.
+type Record = (Option<i64>, Option<i64>, String);
+
+#[test]
+#[ignore = "it wants Java 17 and Maven: make soak PART=processes"]
+fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result<()> {
+    let _turn = turn();
+    let libraries = kept("kafka-tools-4.4.0", GET)?;
+    let log = Log::of_several(tempfile::tempdir()?)?;
+    let (folder, addresses) = (log.folder.path(), log.addresses()?);
+    let java = format!(
+        "timeout 300 java -XX:TieredStopAtLevel=1 -cp '{}/*'",
+        libraries.display()
+    );
+    let tool =
+        |name: &str| format!("{java} org.apache.kafka.tools.{name} --bootstrap-server {addresses}");
+
+    let own =
+        "--config flush.messages=9223372036854775807 --config message.timestamp.type=LogAppendTime";
+    log.up.wait("a topic with settings is made", DEADLINE, || {
+        let create = format!(
+            "{} --create --topic lines --partitions 1 {own}",
+            tool("TopicCommand")
+        );
+        run(folder, &create, &[]).map(|_| true)
+    })?;
+    run(
+        folder,
+        &format!("seq 0 99 | {} --topic lines", tool("ConsoleProducer")),
+        &[],
+    )?;
+    let options = "--topic lines --from-beginning --max-messages 100 --formatter-property print.timestamp=true";
+    let read = run(
+        folder,
+        &format!("{} {options}", tool("consumer.ConsoleConsumer")),
+        &[],
+    )?;
+    let values = read
+        .lines()
+        .filter_map(|line| line.strip_prefix("LogAppendTime:")?.split_once('\t'));
+    let values: String = values.map(|(_, value)| format!("{value}\n")).collect();
+    ensure!(values == numbers(0..100), "{read}");
+
+    // It tries nothing again unless it is told to.
+    let patient = "retries=2147483647\nenable.idempotence=true\n";
+    std::fs::write(folder.join("patient"), patient)?;
+    let options = format!("--topic {TOPIC} --max-messages {RECORDS}");
+    let write = format!(
+        "{} {options} --throughput 2000 --command-config patient >written",
+        tool("VerifiableProducer")
+    );
+    std::thread::scope(|scope| {
+        let producer = scope.spawn(|| run(folder, &write, &[]));
+        log.up.wait("records are acknowledged", DEADLINE, || {
+            Ok(std::fs::read_to_string(folder.join("written"))?.contains("producer_send_success"))
+        })?;
+        signal(log.broker(log.wait_in_sync(&addresses)?)?.pid, Signal::KILL)?;
+        producer.join().ok().context("a thread panicked")?
+    })?;
+    let written = told(
+        &std::fs::read_to_string(folder.join("written"))?,
+        "producer_send_success",
+    );
+    ensure!(
+        written.len() == RECORDS,
+        "{} are acknowledged",
+        written.len()
+    );
+    let read = format!(
+        "{} {options} --group-id readers --verbose",
+        tool("VerifiableConsumer")
+    );
+    let read = told(&run(folder, &read, &[])?, "record_data");
+    let differ = read.symmetric_difference(&written).next();
+    ensure!(
+        differ.is_none(),
+        "written or read, and not both: {differ:?}"
+    );
+    println!(
+        "commit log: Kafka's own consumer has read all {RECORDS} records where its producer heard that they are"
+    );
+    Ok(())
+}
+
+/// The records of the events that have this name.
+fn told(said: &str, name: &str) -> BTreeSet<Record> {
+    let events = said
+        .lines()
+        .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let record = |event: Value| {
+        let value = event["value"].to_string();
+        (event["partition"].as_i64(), event["offset"].as_i64(), value)
+    };
+    events
+        .filter(|event| event["name"] == name)
+        .map(record)
+        .collect()
+}
