@@ -33,6 +33,9 @@ pub struct Make {
     /// Takes this file for a binary: an image that a test breaks.
     #[arg(long, value_name = "BINARY=PATH", value_parser = replacement)]
     bin: Vec<(String, PathBuf)>,
+    /// Leaves out the binaries that --bin does not name: it is loaded in a fraction of the time.
+    #[arg(long, requires = "bin")]
+    alone: bool,
     /// Sets a variable for what runs in it.
     #[arg(long, value_name = "NAME=VALUE")]
     env: Vec<String>,
@@ -116,6 +119,9 @@ impl Make {
         let (mut libraries, mut layers) = (BTreeSet::new(), vec![users()]);
         for name in &binaries {
             let given = self.bin.iter().find(|(given, _)| given == name);
+            if self.alone && given.is_none() {
+                continue;
+            }
             let path = given.map_or_else(
                 || workspace.target_directory.join("release").join(name).into(),
                 |(_, path)| path.clone(),
@@ -250,6 +256,8 @@ mod tests {
         assert!(paths().any(|path| path == Path::new("/etc/passwd")));
         assert!(!paths().any(|path| path.ends_with("sh")));
         assert!(image.entrypoint.is_empty());
+
+        assert_eq!(made(&["--alone", arguments[0]]).unwrap().layers.len(), 2);
 
         let folder = tempfile::tempdir().unwrap();
         lay_out(&image, &folder.path().join("root")).unwrap();

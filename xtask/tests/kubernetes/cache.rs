@@ -38,7 +38,7 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     };
     let clients = Clients {
         // The cluster has the same two cores.
-        rest: Duration::from_millis(20),
+        rest: Duration::from_millis(40),
         nameserver: Some(NAMESERVER.into()),
     };
     Resident::begin(demo, ways, clients)
@@ -81,7 +81,13 @@ fn redis(endpoint: &str, command: &[&str]) -> Result<String> {
 /// What redis-cli says in a pod, at last. Its image is ours too: that program in the place of a member's.
 pub fn a_pod_hears(cluster: &Cluster, pod: &str, arguments: &[&str], answer: &str) -> Result<()> {
     let image = "quorate.local/redis-cli:1";
-    load_image(&["--tag", image, "--bin", "quorate-cache=/usr/bin/redis-cli"])?;
+    load_image(&[
+        "--tag",
+        image,
+        "--alone",
+        "--bin",
+        "quorate-cache=/usr/bin/redis-cli",
+    ])?;
     let command = [&["quorate-cache"], arguments].concat();
     let reader = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": { "name": pod },

@@ -15,8 +15,8 @@ use serde_json::Value;
 
 use crate::objects::{self, Objects};
 
-/// Against hangs; what is waited for takes a fraction of it.
-const DEADLINE: Duration = Duration::from_secs(90);
+/// Against hangs. Two members that join while operators are killed have taken more than half of it, beside three other scenarios.
+const DEADLINE: Duration = Duration::from_secs(180);
 
 /// Short enough that nobody waits for it, and four times what a kubelet on a busy machine needs.
 const NODE_GRACE: &str = "8";

@@ -46,7 +46,13 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
 
 fn a_pod_writes(cluster: &Cluster) -> Result<()> {
     // The image of kcat is ours too: that program in the place of a member's.
-    load_image(&["--tag", IMAGE, "--bin", "quorate-commit-log=/usr/bin/kcat"])?;
+    load_image(&[
+        "--tag",
+        IMAGE,
+        "--alone",
+        "--bin",
+        "quorate-commit-log=/usr/bin/kcat",
+    ])?;
     let greeting = json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "greeting" }, "data": { "line": "hello\n" },
     });

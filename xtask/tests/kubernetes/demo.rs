@@ -54,7 +54,7 @@ impl Demo {
     pub fn load(&self) -> Result<Load> {
         let options = ClientOptions {
             clients: 24,
-            rest: Duration::from_millis(20),
+            rest: Duration::from_millis(50),
             ..ClientOptions::default()
         };
         Load::start(self.name, self.endpoints()?, options)

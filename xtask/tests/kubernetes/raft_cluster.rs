@@ -189,7 +189,7 @@ fn the_example_serves(demo: &Demo) -> Result<()> {
 fn a_pod_reads_by_dns_name(demo: &Demo) -> Result<()> {
     let image = "quorate.local/curl:1";
     let curl = "quorate-raft-cluster=/usr/bin/curl";
-    load_image(&["--tag", image, "--bin", curl])?;
+    load_image(&["--tag", image, "--alone", "--bin", curl])?;
     let name = format!("{}-rcl-client.{NAMESPACE}", demo.name);
     let url = format!("http://{name}.svc.cluster.local:7070/kv/bulk-1");
     let pod = json!({

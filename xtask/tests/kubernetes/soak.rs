@@ -14,7 +14,7 @@ use crate::install::{
 use crate::interrupted::every_request_is_hit;
 use crate::raft_cluster::RaftCluster;
 use crate::tenants::{Tenant, nodes_are_cut_off_killed_and_drained};
-use crate::upgrades::{load_build, on_one_of_its_own};
+use crate::upgrades::{load_build, load_release, on_one_of_its_own};
 use crate::watched::{a_budget_that_burns_holds_upgrades_back, prometheus_has_an_operator};
 
 /// With all bad images, and three operators killed in each scenario.
@@ -47,7 +47,7 @@ fn charts_experiments_and_budgets_do_what_they_say() -> Result<()> {
     let (demo, load) = (&example.demo, &example.load);
     prometheus_has_an_operator(&cluster)?;
     chaos_mesh_takes_the_experiments(&cluster)?;
-    load_build(GOOD)?;
+    load_release(GOOD)?;
     demo.window(load, "older charts upgraded", || {
         the_operator_is_upgraded(&cluster, &image(GOOD))?;
         it_has_what_it_needs(&cluster)?;

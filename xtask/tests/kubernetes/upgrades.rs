@@ -147,7 +147,7 @@ fn bad_images_stop_at_one(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
 /// It stops at one member, which comes back when the image is taken back.
 fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> Result<()> {
     if let Some(fault) = bad.fault {
-        load_image(bad.image, "broken", Some(fault))?;
+        load_image(bad.image, "broken", fault, &["--alone"])?;
     }
     let fault = format!("{} and back", bad.image);
     let watch = Watch::start(demo)?;
@@ -185,18 +185,22 @@ fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load) -> Result<()
     })
 }
 
-/// The image of a build that `cargo xtask variants` makes.
+/// The image of a build that `cargo xtask variants` makes. A whole one keeps a busy machine's cores for half a minute, and others
+/// from their deadlines.
 pub fn load_build(build: &str) -> Result<()> {
-    load_image(&canary::image(build), build, Some(build))
+    load_image(&canary::image(build), build, build, &["--alone"])
+}
+
+/// The same with all other binaries beside it.
+pub fn load_release(build: &str) -> Result<()> {
+    load_image(&canary::image(build), build, build, &[])
 }
 
 /// An image with another build of the member.
-fn load_image(name: &str, variant: &str, fault: Option<&str>) -> Result<()> {
+fn load_image(name: &str, variant: &str, fault: &str, more: &[&str]) -> Result<()> {
     let variants = Path::new(env!("CARGO_BIN_EXE_quorate-xtask")).with_file_name("variants");
     let binary = variants.join(variant).join("quorate-raft-cluster");
     let binary = format!("quorate-raft-cluster={}", binary.display());
-    let fault = fault.map(|fault| format!("--env=BROKEN_BUILD={fault}"));
-    let mut arguments = vec!["--tag", name, "--bin", &binary];
-    arguments.extend(fault.as_deref());
-    cluster::load_image(&arguments)
+    let fault = format!("--env=BROKEN_BUILD={fault}");
+    cluster::load_image(&[&["--tag", name, "--bin", &binary, &fault], more].concat())
 }
