@@ -29,7 +29,7 @@ const BATCH: usize = 256 << 10;
 /// What clients do in a round.
 type Round = fn(address: &str, number: usize, rng: &mut Rng) -> Result<()>;
 
-const LOADS: [(&str, Round); 6] = [
+const LOADS: [(&str, Round); 7] = [
     (
         "values that grow from 64 B to 4 KiB",
         |address, number, _| {
@@ -85,6 +85,17 @@ const LOADS: [(&str, Round); 6] = [
         write!(client.0.get_mut(), "{head}\r\n\r\n{}", "v".repeat(length))?;
         let answer = client.line()?;
         ensure!(answer.contains(" 204 "), "{answer}");
+        Ok(())
+    }),
+    ("heads of HTTP that never end", |address, _, _| {
+        Client::open(address)?.set([1024; ROUND / 1024])?;
+        let head = format!("GET /cache/a HTTP/1.1\r\nLong: {}", "v".repeat(100_000));
+        let clients =
+            (0..CONNECTIONS / 2).map(|_| Client::open(&address.replace(":6379", ":7070")));
+        for client in &mut clients.collect::<Result<Vec<_>>>()? {
+            // It may be refused before it has said all.
+            let _ = client.0.get_mut().write_all(head.as_bytes());
+        }
         Ok(())
     }),
 ];

@@ -119,7 +119,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     }
     let standing = government.as_ref().map(|it| it.standing.clone());
     let scheme = if tls.is_some() { "https" } else { "http" };
-    faces.serve(Face {
+    faces.serve_frugally(Face {
         name: "http",
         listener: of_http,
         demand: Demand::Nothing,

@@ -69,6 +69,13 @@ impl Faces {
         self.open.spawn(server.run(self.stop.clone()));
     }
 
+    /// The same for a process that must keep within its memory whatever clients send: the head of a request has 16 KiB at most.
+    pub fn serve_frugally(&self, face: Face) {
+        let mut server = self.server(face, self.tls.clone());
+        server.is_frugal = true;
+        self.open.spawn(server.run(self.stop.clone()));
+    }
+
     /// Serves health to the very end, so that what drains can be looked at; plain, since the kubelet has no
     /// certificate.
     pub fn serve_health(&self, listener: TcpListener, routes: Router) {
@@ -97,6 +104,7 @@ impl Faces {
             demand: face.demand,
             callers: face.callers,
             max_connections: face.max_connections,
+            is_frugal: false,
             routes: face.routes,
             connections: self.connections.clone(),
             requests: self.requests.clone(),

@@ -52,6 +52,12 @@ const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
 const MAX_HEAD_BYTES: u32 = 128 << 10;
 /// Requests under way on one HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
+/// Of a frugal listener: the head of a request, and what is read or kept for sending at a time.
+const FRUGAL_BYTES: u32 = 16 << 10;
+/// Its requests under way on one HTTP/2 connection.
+const FRUGAL_STREAMS: u32 = 8;
+/// What such a connection may have sent that nobody has read: the least that HTTP/2 knows.
+const FRUGAL_WINDOW: u32 = 65_535;
 /// So many connections above the limit are told so; those beyond are closed without a word.
 pub(crate) const TOLD: usize = 64;
 /// After an accept that failed (no file descriptors, say) the next try waits.
@@ -71,6 +77,8 @@ pub struct Server {
     pub callers: Callers,
     /// The most connections at a time.
     pub max_connections: usize,
+    /// Whether each holds little memory, at the price of short heads.
+    pub is_frugal: bool,
     /// The routes.
     pub routes: Router,
     /// Counts connections.
@@ -104,6 +112,31 @@ impl ConnectionMetrics {
         registry.register(Box::new(refused.clone()))?;
         Ok(Self { open, refused })
     }
+}
+
+/// How connections are spoken with.
+fn protocols(is_frugal: bool) -> auto::Builder<TokioExecutor> {
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        .timer(TokioTimer::new())
+        .header_read_timeout(NEXT_HEAD);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(PING)
+        .max_header_list_size(MAX_HEAD_BYTES)
+        .max_concurrent_streams(MAX_STREAMS);
+    if is_frugal {
+        builder.http1().max_buf_size(FRUGAL_BYTES as usize);
+        builder
+            .http2()
+            .max_header_list_size(FRUGAL_BYTES)
+            .max_send_buf_size(FRUGAL_BYTES as usize)
+            .max_concurrent_streams(FRUGAL_STREAMS)
+            .initial_connection_window_size(FRUGAL_WINDOW);
+    }
+    builder
 }
 
 impl Server {
@@ -173,6 +206,7 @@ impl Server {
             self.connections.open.with_label_values(&[name]),
             self.connections.refused.clone(),
         );
+        let is_frugal = self.is_frugal;
         tokio::spawn(async move {
             let _permit = permit;
             // Answers are small and a client waits for each.
@@ -186,17 +220,7 @@ impl Server {
                 }
             };
             open.inc();
-            let mut builder = auto::Builder::new(TokioExecutor::new());
-            builder
-                .http1()
-                .timer(TokioTimer::new())
-                .header_read_timeout(NEXT_HEAD);
-            builder
-                .http2()
-                .timer(TokioTimer::new())
-                .keep_alive_interval(PING)
-                .max_header_list_size(MAX_HEAD_BYTES)
-                .max_concurrent_streams(MAX_STREAMS);
+            let builder = protocols(is_frugal);
             let (asked, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
             let routes = TowerToHyperService::new(routes);
             let (turn, held, flow) = (Turn::default(), Held::default(), Flow::default());

@@ -182,7 +182,7 @@ fn explain(bytes: &[u8]) -> Option<Vec<u8>> {
         b"431" => (
             "head-too-large",
             "The head is too large",
-            "The head of a request has at most 100 headers and 400 KiB here. Send fewer or shorter headers.",
+            "The head of a request has at most 100 headers and 400 KiB, or 16 KiB where memory is short. Send fewer or shorter headers.",
         ),
         _ => return None,
     };

@@ -27,6 +27,7 @@ async fn start(
         demand: Demand::Nothing,
         callers: Callers::default(),
         max_connections,
+        is_frugal: false,
         routes,
         connections,
         requests,
