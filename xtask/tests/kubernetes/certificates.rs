@@ -1,6 +1,7 @@
 //! Members that trust one another, the operator and the clients by a Secret, which is replaced while they serve.
 
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::raft_cluster::ClientOptions;
@@ -43,6 +44,8 @@ pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
     };
     let options = ClientOptions {
         trust: Some(trust),
+        // The cluster has the same two cores.
+        rest: Duration::from_millis(40),
         ..ClientOptions::default()
     };
     let load = Load::start("secure", secure.endpoints()?, options)?;

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::objects::{self, Objects};
 
-/// Against hangs. Two members that join while operators are killed have taken more than half of it, beside three other scenarios.
+/// Against hangs. Two members that join while operators are killed have taken more than half of it, beside other scenarios.
 const DEADLINE: Duration = Duration::from_secs(180);
 
 /// Short enough that nobody waits for it, and four times what a kubelet on a busy machine needs.

@@ -45,7 +45,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     })?;
     stage("Argo Rollouts is installed", argo_rollouts_is_installed)?;
     stage("the operator is installed", || {
-        the_operator_is_installed(&cluster, Tier::Fast)
+        the_operator_is_installed(&cluster)
     })?;
 
     // The kinds: each that follows has its example here, and shares the nodes' faults.

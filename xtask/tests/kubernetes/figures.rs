@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::cluster::{Running, run, skipped, turn, xtask};
-use crate::install::{Tier, definitions_are_installed, the_operator_is_installed};
+use crate::install::{definitions_are_installed, the_operator_is_installed};
 use crate::raft_cluster::RaftCluster;
 use crate::tenants::a_node_is_killed_and_restored;
 
@@ -22,7 +22,7 @@ fn ten_runs_of_a_pods_deletion_and_a_nodes_loss() -> Result<()> {
     }
     let cluster = Running::up()?;
     definitions_are_installed(&cluster)?;
-    the_operator_is_installed(&cluster, Tier::Soak)?;
+    the_operator_is_installed(&cluster)?;
     let example = RaftCluster::begin(&cluster)?;
     let mut deleted = Vec::new();
     for _ in 0..RUNS {

@@ -22,9 +22,9 @@ const OLDER: &str = "xtask/tests/kubernetes/older";
 /// How much is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tier {
-    /// What CI runs, with an operator that is succeeded soon.
+    /// What CI runs.
     Fast,
-    /// Everything, with the operator as it is shipped.
+    /// Everything.
     Soak,
 }
 
@@ -34,14 +34,6 @@ impl Tier {
         match self {
             Self::Fast => 1,
             Self::Soak => 3,
-        }
-    }
-
-    /// Half of the shipped 8 where it is short: a busy machine keeps no operator from its lease for that long.
-    fn values(self) -> &'static [&'static str] {
-        match self {
-            Self::Fast => &["--set", "leaseSeconds=4"],
-            Self::Soak => &[],
         }
     }
 }
@@ -79,10 +71,8 @@ fn install(cluster: &Cluster, chart: &str, options: &[&str]) -> Result<()> {
     })
 }
 
-pub fn the_operator_is_installed(cluster: &Cluster, tier: Tier) -> Result<()> {
-    let neighbours = neighbours();
-    let options = [tier.values(), &["--set", &neighbours]].concat();
-    install(cluster, &today(OPERATOR), &options)?;
+pub fn the_operator_is_installed(cluster: &Cluster) -> Result<()> {
+    install(cluster, &today(OPERATOR), &["--set", &neighbours()])?;
     it_has_what_it_needs(cluster)
 }
 

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::cluster::{Running, turn};
-use crate::install::{Tier, definitions_are_installed, the_operator_is_installed};
+use crate::install::{definitions_are_installed, the_operator_is_installed};
 use crate::resident::Resident;
 use crate::tenants::Tenant;
 use crate::together::{Scenario, stage, together};
@@ -16,7 +16,7 @@ fn residents_are_upgraded_and_scaled_under_their_clients() -> Result<()> {
     let _turn = turn();
     let cluster = stage("the cluster starts", Running::up)?;
     definitions_are_installed(&cluster)?;
-    the_operator_is_installed(&cluster, Tier::Soak)?;
+    the_operator_is_installed(&cluster)?;
     let cache = stage("a Cache serves", || cache::begin(&cluster))?;
     let limiter = stage("a RateLimiter serves", || rate_limiter::begin(&cluster))?;
     let log = stage("a CommitLog serves", || commit_log::begin(&cluster))?;

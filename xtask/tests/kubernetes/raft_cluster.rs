@@ -109,7 +109,11 @@ impl Tenant for RaftCluster {
                     if !skipped("volumes grow: not every class lets them") {
                         volumes_grow(demo, load, tier)?;
                     }
-                    a_volume_is_lost_while_operators_are_killed(demo, load, tier)
+                    a_volume_is_lost_while_operators_are_killed(demo, load, tier)?;
+                    // Not beside it: with a third group under load, two cores kept operators from their lease.
+                    stage("certificates", || {
+                        an_authority_is_replaced_under_load(&demo.cluster)
+                    })
                 }),
             ),
             (
@@ -119,10 +123,6 @@ impl Tenant for RaftCluster {
             (
                 "mistakes",
                 Box::new(|| what_keeps_pods_from_running_is_told(&demo.cluster)),
-            ),
-            (
-                "certificates",
-                Box::new(|| an_authority_is_replaced_under_load(&demo.cluster)),
             ),
         ])?;
         // Who works is known, and what was counted: no operator is killed meanwhile.

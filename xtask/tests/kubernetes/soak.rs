@@ -27,7 +27,7 @@ fn a_raft_cluster_lives_through_what_a_cluster_does_to_it() -> Result<()> {
     prometheus_has_an_operator(&cluster)?;
     chaos_mesh_takes_the_experiments(&cluster)?;
     argo_rollouts_is_installed()?;
-    the_operator_is_installed(&cluster, Tier::Soak)?;
+    the_operator_is_installed(&cluster)?;
     let demo: Box<dyn Tenant> = Box::new(RaftCluster::begin(&cluster)?);
     if !skipped("a node is cut off, killed and drained") {
         nodes_are_cut_off_killed_and_drained(&[&*demo])?;
@@ -71,7 +71,7 @@ fn argo_rollouts_judges_each_build() -> Result<()> {
     let cluster = Running::up()?;
     definitions_are_installed(&cluster)?;
     argo_rollouts_is_installed()?;
-    the_operator_is_installed(&cluster, Tier::Soak)?;
+    the_operator_is_installed(&cluster)?;
     load_build(GOOD)?;
     BAD.iter().try_for_each(|(build, _)| load_build(build))?;
     for (run, kills) in Moment::ALL.into_iter().enumerate() {
