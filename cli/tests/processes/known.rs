@@ -1,14 +1,14 @@
 //! What came of the tests of others, held against a list of what is known to fail: a name a line, below a line with the reason.
 //!
-//! Where tests are also run on the server that they were written for, the reason begins with whose fault it is: `Redis too: ` if
-//! they fail there as well, and so tell nothing of ours, and `Redis alone: ` if they fail there and pass here.
+//! Where tests are also run on the server that they were written for, the reason begins with whose fault it is: `NAME too: ` if
+//! they fail there as well, and so tell nothing of ours, and `NAME alone: ` if they fail there and pass here.
 
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 
-const TOO: &str = "Redis too: ";
-const ALONE: &str = "Redis alone: ";
+/// Below it a list may have what passes, so that nothing is left out unseen.
+pub const PASS: &str = "They pass.";
 
 /// Names below one reason.
 pub type Reason<'a> = (&'a str, BTreeSet<&'a str>);
@@ -34,15 +34,16 @@ impl Told {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum On {
     Ours,
-    Redis,
+    Original,
 }
 
 impl On {
     /// Whether what has this reason fails there.
     fn is_meant(self, reason: &str) -> bool {
+        let whose = reason.split(' ').nth(1);
         match self {
-            Self::Ours => !reason.starts_with(ALONE),
-            Self::Redis => reason.starts_with(TOO) || reason.starts_with(ALONE),
+            Self::Ours => reason != PASS && whose != Some("alone:"),
+            Self::Original => matches!(whose, Some("too:" | "alone:")),
         }
     }
 }
@@ -67,6 +68,17 @@ pub fn known(list: &str, on: On) -> Result<BTreeSet<&str>> {
     let reasons = reasons(list)?.into_iter();
     let meant = reasons.filter(|(reason, _)| on.is_meant(reason));
     Ok(meant.flat_map(|(_, names)| names).collect())
+}
+
+/// The same of a suite that was run on ours, and on the server of this name.
+pub fn judge_both(suite: &str, list: &str, ours: &Told, original: (&str, &Told)) -> Result<()> {
+    let on_ours = judge(suite, ours, &known(list, On::Ours)?);
+    let suite = format!("{suite}, on {}", original.0);
+    let on_original = judge(&suite, original.1, &known(list, On::Original)?);
+    let wrong = [on_ours, on_original].into_iter().filter_map(Result::err);
+    let wrong: Vec<_> = wrong.map(|error| error.to_string()).collect();
+    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
 }
 
 /// What fails is what is known to, neither more nor less.

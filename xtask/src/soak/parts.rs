@@ -156,6 +156,7 @@ pub const PARTS: &[Part] = &[
                     "--test-threads",
                     "1",
                     "--skip=rollouts::",
+                    "--skip=commit_log::suites::",
                     "--skip",
                     "each_demonstration_holds",
                     "--skip",
@@ -165,8 +166,27 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "clients",
+        about: "the tests of Kafka's clients, on a broker of ours and on Kafka itself",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed",
+                    "confluents_client_is_served_as_by_kafka",
+                    "franz_gos_own_tests_pass_but_those_that_are_named",
+                    "kafka_pythons_own_tests_pass_but_those_that_are_named",
+                    "librdkafkas_own_tests_pass_but_those_that_are_named",
+                ],
+            ),
+        ],
+    },
+    Part {
         name: "memory",
-        about: "members of a cache under six loads for half an hour: none takes more than it was given",
+        about: "members of a cache under seven loads for half an hour: none takes more than it was given",
         steps: &[
             BINARIES,
             Cargo(

@@ -2,9 +2,8 @@
 //! broker is killed under it.
 
 mod brokers;
+mod crowd;
 mod faults;
-mod java;
-mod librdkafka;
 mod suites;
 mod terminal;
 

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use quorate_commit_log_core::cluster::{Command, Envelope, Message};
 use quorate_store::{FileSystem, MemFs};
 
-use super::process::wall;
 use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
 
@@ -86,7 +85,7 @@ impl World {
         let Some(process) = &mut self.places[at].process else {
             return;
         };
-        process.broker.leave(wall(now));
+        process.broker.leave(process.clock.at(now));
         self.counters.add("processes told to end");
         self.poke(at, now);
         let patience = ms(self.rng.u64(1..400));

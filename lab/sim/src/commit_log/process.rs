@@ -13,6 +13,8 @@ use crate::queue::Time;
 
 /// When a simulation begins, in milliseconds since the epoch.
 const BEGINNING: Millis = 1_700_000_000_000;
+/// By so much a clock is wrong at most.
+const HOUR: Millis = 3_600_000;
 
 /// See the module.
 pub struct Place {
@@ -37,11 +39,17 @@ pub struct Process {
     pub flushes: bool,
     /// When it runs next.
     pub wake_at: Option<Time>,
+    pub clock: Clock,
 }
 
-/// A broker's wall clock.
-pub fn wall(now: Time) -> Millis {
-    BEGINNING + (now / 1000) as Millis
+/// A process' wall clock: what it said when the simulation began. A broker reads its machine's once.
+#[derive(Clone, Copy)]
+pub struct Clock(Millis);
+
+impl Clock {
+    pub fn at(self, now: Time) -> Millis {
+        self.0 + (now / 1000) as Millis
+    }
 }
 
 impl Place {
@@ -88,7 +96,9 @@ impl Place {
         let silence = Duration::from_micros(swarm.silence);
         let controller =
             votes.then(|| Controller::new(at as i32, silence, Duration::from_micros(now)));
-        let opened = Broker::open(Arc::new(self.disk.clone()), settings, wall(now));
+        let error = fastrand::Rng::with_seed(seed).i64(-HOUR..=HOUR);
+        let clock = Clock(BEGINNING + if swarm.wrong_clocks { error } else { 0 });
+        let opened = Broker::open(Arc::new(self.disk.clone()), settings, clock.at(now));
         let broker = opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}"));
         self.process = Some(Process {
             broker,
@@ -96,6 +106,7 @@ impl Place {
             clients: BTreeMap::new(),
             flushes: false,
             wake_at: None,
+            clock,
         });
     }
 }

@@ -58,6 +58,8 @@ pub struct Swarm {
     pub last_words: bool,
     /// Nobody waits for a disk. Then only one machine ever loses its power, and no word is broken.
     pub is_unflushed: bool,
+    /// Each process begins with a clock that is up to an hour ahead or behind.
+    pub wrong_clocks: bool,
 }
 
 impl Swarm {
@@ -120,6 +122,7 @@ impl Swarm {
             compacts,
             last_words,
             is_unflushed,
+            wrong_clocks: rng.clone().bool(),
         }
     }
 }

@@ -9,7 +9,7 @@ use quorate_commit_log_core::{Broker, Flushes, Millis};
 use super::client::Client;
 use super::group::Group;
 use super::oracle::Oracle;
-use super::process::{Place, wall};
+use super::process::Place;
 use super::swarm::Swarm;
 use crate::counters::Counters;
 use crate::network::{Network, Odd};
@@ -273,14 +273,14 @@ impl World {
             return;
         }
         process.wake_at = None;
-        if self.phase < Phase::Draining && clean(&mut process.broker, wall(now)) {
+        if self.phase < Phase::Draining && clean(&mut process.broker, process.clock.at(now)) {
             self.counters.add("partitions compacted");
         }
-        let has_found = scrub(&mut process.broker, wall(now));
+        let has_found = scrub(&mut process.broker, process.clock.at(now));
         self.counters
             .add_if("damage found that nobody had read", has_found);
-        let next = process.broker.tick(wall(now));
-        let rest = (next - wall(now)).max(1) as u64;
+        let next = process.broker.tick(process.clock.at(now));
+        let rest = (next - process.clock.at(now)).max(1) as u64;
         let controller = process.controller.as_ref();
         let controller = controller.map(|controller| controller.deadline().as_micros() as Time);
         self.release(at);
@@ -305,6 +305,7 @@ impl World {
         let begins = process.broker.is_dirty() && !process.flushes;
         process.flushes |= begins;
         let due = process.broker.deadline();
+        let rest = due.map(|due| (due - process.clock.at(now)).max(0) as u64);
         let answers = answers.into_iter().filter_map(|(id, frame)| {
             let mut clients = process.clients.iter();
             let (client, _) = clients.find(|(_, known)| **known == id)?;
@@ -328,8 +329,7 @@ impl World {
             let delay = self.rng.u64(20..400);
             self.queue.after(delay, Event::Flush { at, life });
         }
-        if let Some(due) = due {
-            let rest = (due - wall(now)).max(0) as u64;
+        if let Some(rest) = rest {
             self.poke(at, now + ms(rest));
         }
     }
@@ -342,7 +342,7 @@ impl World {
         let Some(process) = &mut self.places[at].process else {
             return;
         };
-        let flushes = process.broker.begin_flush(wall(now));
+        let flushes = process.broker.begin_flush(process.clock.at(now));
         let stands_still = self.places[at].slow_until.saturating_sub(now);
         let delay = stands_still + self.rng.u64(100..1500);
         self.queue
@@ -361,7 +361,9 @@ impl World {
         process.flushes = false;
         for (id, mut flush) in flushes {
             let became = flush.run();
-            process.broker.end_flush(id, flush, became, wall(now));
+            process
+                .broker
+                .end_flush(id, flush, became, process.clock.at(now));
         }
         self.release(at);
     }
@@ -414,7 +416,7 @@ impl World {
         if envelope.message.is_for_controller() {
             return self.control(at, Input::Heard(envelope));
         }
-        process.broker.hear(envelope, wall(now));
+        process.broker.hear(envelope, process.clock.at(now));
         self.release(at);
     }
 

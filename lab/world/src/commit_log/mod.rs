@@ -1,5 +1,6 @@
 //! Clients of a CommitLog that others wrote (kcat), and their judge: of rising numbers each is there, once and in order.
 
+mod kafka;
 mod witness;
 mod writer;
 
@@ -18,6 +19,8 @@ use self::writer::Writer;
 use crate::names::program;
 use crate::progress::Progress;
 use crate::{AtWork, Workload};
+
+pub use kafka::{Brokers, Kafka};
 
 /// What it writes to, in the first partition.
 pub const TOPIC: &str = "numbers";

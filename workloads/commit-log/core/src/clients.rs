@@ -18,6 +18,13 @@ pub struct Ticket {
     number: u64,
 }
 
+impl Ticket {
+    /// Who asked.
+    pub fn client(self) -> ClientId {
+        self.client
+    }
+}
+
 /// A request, for whoever answers it.
 #[derive(Clone, Debug)]
 pub struct Call {

@@ -71,6 +71,8 @@ codes! {
     INVALID_SESSION_TIMEOUT = 26;
     /// The group is about to begin anew.
     REBALANCE_IN_PROGRESS = 27;
+    /// There is no room for more offsets.
+    INVALID_COMMIT_OFFSET_SIZE = 28;
     /// The version is not spoken here.
     UNSUPPORTED_VERSION = 35;
     /// The topic is there.
@@ -107,6 +109,8 @@ codes! {
     MEMBER_ID_REQUIRED = 79;
     /// Who keeps the partition first is away, or lacks records.
     PREFERRED_LEADER_NOT_AVAILABLE = 80;
+    /// There is no room for more members.
+    GROUP_MAX_SIZE_REACHED = 81;
     /// Another has taken the place of this static member.
     FENCED_INSTANCE_ID = 82;
     /// It is as it should be.

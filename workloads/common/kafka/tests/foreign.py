@@ -10,7 +10,7 @@ import kafka.protocol.metadata as metadata
 import kafka.protocol.producer as producer
 
 APIS = {
-    "ApiVersions": (0, 4), "Metadata": (0, 9), "Produce": (3, 9), "Fetch": (4, 12), "ListOffsets": (1, 6),
+    "ApiVersions": (0, 4), "Metadata": (0, 9), "Produce": (3, 9), "Fetch": (4, 12), "ListOffsets": (1, 7),
     "CreateTopics": (2, 6), "DeleteTopics": (1, 5), "InitProducerId": (0, 4), "OffsetForLeaderEpoch": (2, 4),
     "FindCoordinator": (0, 4), "JoinGroup": (0, 7), "SyncGroup": (0, 5), "Heartbeat": (0, 4), "LeaveGroup": (0, 5),
     "OffsetCommit": (2, 8), "OffsetFetch": (1, 8),

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
+use quorate_world::commit_log::Kafka;
 
 use super::out::Out;
 use super::{probe, usage};
-use peer::{Kafka, Peer};
+use peer::Peer;
 
 /// Brokers of a CommitLog beside Kafka's, by Kafka's own producer and consumer.
 #[derive(Debug, Args)]
@@ -122,7 +123,7 @@ impl Bench {
         out.line(&format!(
             "{} cores for brokers and clients, acks=all, Kafka {} as it comes and with a sync for each append; CPU of all brokers, RSS of the largest",
             std::thread::available_parallelism()?,
-            peer::VERSION
+            Kafka::VERSION
         ))?;
         for cells in CELLS.chunk_by(|one, next| one.brokers == next.brokers) {
             // Beside the binaries: the same disk as a user's, and not a tmpfs.
@@ -132,7 +133,7 @@ impl Bench {
             let (folder, brokers) = (folder.path(), cells[0].brokers);
             out.line(&probe::fsync(folder, "before")?)?;
             let ours = Peer::ours(&release, folder, brokers)?;
-            let theirs = Peer::kafka(&kafka, folder, brokers)?;
+            let theirs = Peer::from(kafka.start(folder, brokers)?);
             out.line(&format!(
                 "{brokers} broker(s), from start to serving: ours {:.2} s, Kafka {:.2} s",
                 ours.started_in.as_secs_f64(),

@@ -7,10 +7,10 @@ mod original;
 mod redis;
 mod redis_py;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
 use super::{Cache, EXAMPLE, KIND};
-use crate::known::{On, Told, judge, known};
+use crate::known::{Told, judge_both};
 use original::Redis;
 
 /// How keys are served.
@@ -33,17 +33,8 @@ fn ours(mode: Mode) -> Result<(Cache, String)> {
 /// Runs a suite on both, and holds what fails against its list. `run` is told where the server is.
 fn compare(suite: &str, list: &str, mode: Mode, run: impl Fn(&str) -> Result<Told>) -> Result<()> {
     let (cache, address) = ours(mode)?;
-    let on_ours = judge(suite, &run(&address)?, &known(list, On::Ours)?);
+    let on_ours = run(&address)?;
     drop(cache);
     let redis = Redis::start(mode)?;
-    let told = run(redis.address())?;
-    let on_redis = judge(
-        &format!("{suite}, on Redis"),
-        &told,
-        &known(list, On::Redis)?,
-    );
-    let wrong = [on_ours, on_redis].into_iter().filter_map(Result::err);
-    let wrong: Vec<_> = wrong.map(|error| error.to_string()).collect();
-    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
-    Ok(())
+    judge_both(suite, list, &on_ours, ("Redis", &run(redis.address())?))
 }

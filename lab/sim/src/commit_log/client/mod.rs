@@ -15,7 +15,6 @@ pub use keys::key_of;
 
 use keys::with_key;
 
-use super::process::wall;
 use super::swarm::Swarm;
 use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
@@ -262,7 +261,7 @@ impl World {
         let broker = &mut process.broker;
         let known = process.clients.entry(client);
         let id = *known.or_insert_with(|| broker.connect());
-        let taken = process.broker.request(id, frame, wall(now));
+        let taken = process.broker.request(id, frame, process.clock.at(now));
         taken.unwrap_or_else(|error| panic!("protocol: {error}"));
         self.release(at);
     }

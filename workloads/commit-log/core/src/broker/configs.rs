@@ -4,7 +4,7 @@
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::serve::Serve;
+use super::serve::{Serve, once};
 use super::topics::{refusal, too_late};
 use super::{Broker, offsets};
 use crate::Millis;
@@ -22,7 +22,8 @@ const LEAST_IN_SYNC: &str = "min.insync.replicas";
 
 impl Serve for DescribeConfigsRequest {
     fn serve(self, broker: &mut Broker, _: &Call, _: Millis) -> Option<DescribeConfigsAnswer> {
-        let resources = self.resources.into_iter().map(|asked| {
+        let resources = once(self.resources, |asked| (asked.kind, asked.name.clone()));
+        let resources = resources.into_iter().map(|asked| {
             let found = match asked.kind {
                 ResourceKind::TOPIC => broker.settings_of_topic(&asked.name),
                 ResourceKind::BROKER => broker.settings_of_broker(&asked.name),

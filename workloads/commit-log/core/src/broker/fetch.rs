@@ -77,6 +77,9 @@ impl Broker {
         let is_enough = bytes >= usize::try_from(waiting.request.min_bytes).unwrap_or(0);
         if is_enough || has_error || waiting.due <= now {
             self.room = self.room.saturating_sub(bytes);
+            if bytes > 0 {
+                self.adrift.served(waiting.call.ticket);
+            }
             return self.answer::<FetchRequest>(&waiting.call, &answer);
         }
         self.watch(&waiting, true);

@@ -8,7 +8,7 @@ use quorate_kafka::apis::*;
 
 use super::Broker;
 use super::offsets::{Places, TOPIC, deletions, home};
-use super::serve::Serve;
+use super::serve::{Serve, once};
 use crate::Millis;
 use crate::clients::{Call, Ticket};
 use crate::cluster::State;
@@ -30,7 +30,13 @@ pub struct Waiting {
 }
 
 impl Serve for DeleteGroupsRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<DeleteGroupsAnswer> {
+    fn serve(
+        mut self,
+        broker: &mut Broker,
+        call: &Call,
+        now: Millis,
+    ) -> Option<DeleteGroupsAnswer> {
+        self.groups = once(self.groups, String::clone);
         let judged = self
             .groups
             .iter()
@@ -119,7 +125,8 @@ impl Broker {
     /// All that a group knows, if it may forget it.
     fn places_to_forget(&self, group: &str) -> Result<Places, ErrorCode> {
         self.serves(group)?;
-        if self.groups.contains_key(group) {
+        // One whose last member has just left is there until the next tick.
+        if self.groups.get(group).is_some_and(|one| !one.is_empty()) {
             return Err(ErrorCode::NON_EMPTY_GROUP);
         }
         let known = self.offsets.get(group);

@@ -10,6 +10,11 @@ use crate::clients::Call;
 use crate::cluster::Member;
 use crate::groups::{Group, Replies, Reply};
 
+/// While the members of all groups take more memory, no new one comes.
+const MOST_BYTES: usize = 32 << 20;
+/// While they take more than that, those that are in cannot say more either.
+const UTMOST_BYTES: usize = 2 * MOST_BYTES;
+
 impl Serve for FindCoordinatorRequest {
     fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<FindCoordinatorAnswer> {
         if self.kind != Self::GROUP || broker.seat.state.topics.contains_key(offsets::TOPIC) {
@@ -35,7 +40,12 @@ impl Serve for JoinGroupRequest {
                 ..JoinGroupAnswer::default()
             });
         }
-        if let Err(error) = broker.serves(&self.group) {
+        let most = match self.member.is_empty() {
+            true => MOST_BYTES,
+            false => UTMOST_BYTES,
+        };
+        let allowed = broker.serves(&self.group).and(broker.groups_fit(most));
+        if let Err(error) = allowed {
             return Some(JoinGroupAnswer {
                 error,
                 protocol: Some(String::new()),
@@ -44,8 +54,11 @@ impl Serve for JoinGroupRequest {
         }
         let name = format!("{}-{:032x}", call.client, broker.rng.u128(..));
         let delay = broker.settings.first_rebalance_delay;
+        let is_new = !broker.groups.contains_key(&self.group);
+        broker.group_bytes += if is_new { self.group.len() } else { 0 };
         let group = broker.groups.entry(self.group.clone()).or_default();
-        let replies = group.join(call, self, name, delay, now);
+        let (replies, more) = weighed(group, |group| group.join(call, self, name, delay, now));
+        broker.group_bytes += more;
         broker.reply(replies);
         None
     }
@@ -53,8 +66,11 @@ impl Serve for JoinGroupRequest {
 
 impl Serve for SyncGroupRequest {
     fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<SyncGroupAnswer> {
-        let replies = match broker.group(&self.group) {
-            Ok(group) => group.sync(call, self, now),
+        let group = broker
+            .groups_fit(UTMOST_BYTES)
+            .and(broker.group(&self.group));
+        let (replies, more) = match group {
+            Ok(group) => weighed(group, |group| group.sync(call, self, now)),
             Err(error) => {
                 return Some(SyncGroupAnswer {
                     error,
@@ -62,6 +78,7 @@ impl Serve for SyncGroupRequest {
                 });
             }
         };
+        broker.group_bytes += more;
         broker.reply(replies);
         None
     }
@@ -116,7 +133,19 @@ impl Serve for LeaveGroupRequest {
     }
 }
 
+/// Does something to a group; answers also how much more memory that takes then.
+fn weighed(group: &mut Group, act: impl FnOnce(&mut Group) -> Replies) -> (Replies, usize) {
+    let before = group.bytes();
+    let replies = act(group);
+    (replies, group.bytes().saturating_sub(before))
+}
+
 impl Broker {
+    fn groups_fit(&self, most: usize) -> Result<(), ErrorCode> {
+        let fits = self.group_bytes <= most;
+        fits.then_some(()).ok_or(ErrorCode::GROUP_MAX_SIZE_REACHED)
+    }
+
     /// A group that is served here.
     fn group(&mut self, name: &str) -> Result<&mut Group, ErrorCode> {
         self.serves(name)?;
@@ -185,6 +214,8 @@ impl Broker {
             replies.extend(group.tick(now));
         }
         self.groups.retain(|_, group| !group.is_empty());
+        let groups = self.groups.iter();
+        self.group_bytes = groups.map(|(name, group)| name.len() + group.bytes()).sum();
         self.reply(replies);
         let due = self.groups.values().filter_map(Group::due).min();
         due.unwrap_or(Millis::MAX)

@@ -1,5 +1,7 @@
 //! ListOffsets and OffsetForLeaderEpoch: where in a partition something is.
 
+use std::collections::BTreeSet;
+
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
@@ -10,12 +12,17 @@ use crate::clients::Call;
 
 impl Serve for ListOffsetsRequest {
     fn serve(self, broker: &mut Broker, _: &Call, _: Millis) -> Option<ListOffsetsAnswer> {
+        let mut seen = BTreeSet::new();
         let topics = self.topics.into_iter().map(|topic| ListedTopic {
             partitions: topic
                 .partitions
                 .iter()
                 .map(|asked| {
-                    let found = broker.list(&topic.name, asked);
+                    // Each may cost a read. Kafka refuses the same.
+                    let found = match broker.id(&topic.name, asked.index) {
+                        Ok(id) if !seen.insert(id) => Err(ErrorCode::INVALID_REQUEST),
+                        _ => broker.list(&topic.name, asked),
+                    };
                     found.unwrap_or_else(|error| ListedPartition {
                         index: asked.index,
                         error,
@@ -64,7 +71,11 @@ impl Broker {
     ) -> Result<ListedPartition, ErrorCode> {
         let (_, partition) = self.partition(topic, asked.index)?;
         partition.check_epoch(asked.leader_epoch)?;
-        let (timestamp, offset) = match asked.timestamp {
+        let time = match asked.timestamp {
+            ListOffsetsPartition::NEWEST => partition.log()?.newest().max(0),
+            time => time,
+        };
+        let (timestamp, offset) = match time {
             ListOffsetsPartition::LATEST => (-1, partition.high_watermark()?),
             ListOffsetsPartition::EARLIEST => (-1, partition.log()?.start()),
             time => partition

@@ -1,12 +1,10 @@
 //! Metadata. A topic that is asked for and not there is made, unless the client says no: that is what Kafka does, and what its
 //! clients count on.
 
-use std::collections::BTreeSet;
-
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::serve::Serve;
+use super::serve::{Serve, once};
 use super::topics::{Wanted, is_name};
 use super::{Broker, offsets};
 use crate::Millis;
@@ -45,10 +43,8 @@ impl Broker {
             let all: Vec<_> = self.seat.state.topics.keys().cloned().collect();
             return Some(self.metadata(&all));
         };
-        // A name is short, and what is told of its topic may be long: once is enough.
-        let mut seen = BTreeSet::new();
-        let names = asked.into_iter().map(|topic| topic.name);
-        let names: Vec<String> = names.filter(|name| seen.insert(name.clone())).collect();
+        let names = asked.into_iter().map(|topic| topic.name).collect();
+        let names = once(names, String::clone);
         let topics = &self.seat.state.topics;
         let missing = names.iter().filter(|name| !topics.contains_key(*name));
         let missing = missing.filter(|name| request.creates && is_name(name));

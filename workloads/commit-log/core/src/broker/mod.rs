@@ -1,5 +1,6 @@
 //! What a broker does: it answers clients, and is one of many.
 
+mod adrift;
 mod clean;
 mod configs;
 mod cut;
@@ -18,7 +19,6 @@ mod partitions;
 mod produce;
 mod producer_id;
 mod replicas;
-mod rewrite;
 mod scrub;
 mod seat;
 mod serve;
@@ -81,6 +81,7 @@ pub struct Broker {
     rng: fastrand::Rng,
     clients: Clients,
     seat: seat::Seat,
+    adrift: adrift::Adrift,
     /// What it had agreed on when it was alone: several begin with it.
     beginning: State,
     partitions: BTreeMap<PartitionId, Partition>,
@@ -107,16 +108,18 @@ pub struct Broker {
     /// When requests that wait are answered at the latest.
     deadlines: BTreeSet<(Millis, Ticket)>,
     groups: BTreeMap<String, Group>,
+    /// The memory that they take.
+    group_bytes: usize,
     /// The partitions whose groups are served here, and since which epoch.
     loaded: BTreeMap<i32, (PartitionId, i32)>,
     /// How far each of these groups has come.
     offsets: BTreeMap<String, offsets::Offsets>,
+    /// The memory that this takes, at most.
+    offset_bytes: usize,
     /// When somebody heard of each of them last.
     heard_of: BTreeMap<String, Millis>,
     /// Where they leave records unread.
     unread: unread::Unread,
-    /// What of the offsets was written anew, by partition.
-    rewritten: BTreeMap<i32, rewrite::Rewritten>,
     retain_at: Millis,
     /// The partition that was compacted last.
     cleaned: Option<PartitionId>,
@@ -140,6 +143,7 @@ impl Broker {
             identity: identity::Identity::open(&disk, &settings, rng.i64(1..))?,
             life: life::Life::begin(&disk, settings.machine)?,
             seat: seat::Seat::new(rng.i64(1..), now),
+            adrift: adrift::Adrift::default(),
             rng,
             disk,
             settings,
@@ -162,11 +166,12 @@ impl Broker {
             cuts: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             groups: BTreeMap::new(),
+            group_bytes: 0,
             loaded: BTreeMap::new(),
             offsets: BTreeMap::new(),
+            offset_bytes: 0,
             heard_of: BTreeMap::new(),
             unread: BTreeMap::new(),
-            rewritten: BTreeMap::new(),
             retain_at: now + RETAIN_EVERY,
             cleaned: None,
             scrubbing: scrub::Scrubbing::default(),
@@ -188,6 +193,7 @@ impl Broker {
     /// Somebody is gone.
     pub fn disconnect(&mut self, client: ClientId) {
         self.clients.disconnect(client);
+        self.adrift.forget(client);
     }
 
     /// Whether a request is one for which its client's earlier ones need not be answered yet. All others are taken one by one, as Kafka
@@ -282,8 +288,8 @@ impl Broker {
         self.repeat(now);
         if self.retain_at <= now {
             self.retain(now);
-            self.rewrite_offsets(now);
             self.forget_silent(now);
+            self.weigh_offsets();
             self.look_for_unread(now);
             self.repairing.clear();
             self.retain_at = now + RETAIN_EVERY;
@@ -378,6 +384,7 @@ impl Broker {
     }
 
     fn acknowledge(&mut self, ticket: Ticket, place: Place, error: ErrorCode) {
+        self.adrift.served(ticket);
         if self.commits.contains_key(&ticket) {
             self.acknowledge_commit(ticket, error);
         } else if self.forgetting.contains_key(&ticket) {

@@ -1,4 +1,4 @@
-//! How far each group has come. It is kept in a topic, as in Kafka and in its format, and acknowledged as any record is; nothing
+//! How far each group has come. It is kept in a compacted topic, as in Kafka and in its format, and acknowledged as any record is; nothing
 //! is told of a group before its partition was read. Whoever leads the partition serves its groups.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use quorate_kafka::{
     Batch, ErrorCode, Malformed, NewRecord, Reader, Record, Stamp, Value, Version, Writer, batch_of,
 };
 
-use super::serve::Serve;
+use super::serve::{Serve, once};
 use super::topics::Wanted;
 use super::{Broker, PartitionId};
 use crate::clients::{Call, Ticket};
@@ -22,12 +22,16 @@ use crate::{Millis, Offset};
 pub const TOPIC: &str = "__consumer_offsets";
 /// How many partitions it has. Where a group is kept hangs on it, so it never changes.
 pub const PARTITIONS: i32 = 8;
-/// The size of its segments: what is outdated goes a segment at a time.
+/// The size of its segments.
 const SEGMENT: &str = "4194304";
 /// What is said at once of a group is never too much.
 const LARGEST: &str = "2147483647";
 /// The most that a client may leave with an offset.
 const LONGEST_METADATA: usize = 4096;
+/// The memory that the offsets of all groups take at most; then those that are there can still move.
+const MOST_BYTES: usize = 64 << 20;
+/// What a group or an offset takes beside its words.
+const OVERHEAD: usize = 128;
 /// So much is read at a time.
 const PIECE: usize = 1 << 20;
 /// The structures lie as messages that are not flexible.
@@ -85,9 +89,11 @@ impl Serve for OffsetCommitRequest {
         let topics = self.topics.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|partition| {
                 let index = partition.index;
-                let committed = allowed.and_then(|()| broker.judge(&topic.name, partition, now));
+                let place = (topic.name.clone(), index);
+                let committed =
+                    allowed.and_then(|()| broker.judge(&self.group, &place, partition, now));
                 let error = committed.as_ref().err().copied().unwrap_or_default();
-                offsets.extend(committed.map(|committed| ((topic.name.clone(), index), committed)));
+                offsets.extend(committed.map(|committed| (place, committed)));
                 CommittedPartition { index, error }
             });
             CommittedTopic {
@@ -120,7 +126,7 @@ impl Serve for OffsetFetchRequest {
             let found = broker.found(self.group, self.topics);
             (answer.topics, answer.error) = (found.topics, found.error);
         } else {
-            let groups = self.groups.into_iter();
+            let groups = once(self.groups, |asked| asked.group.clone()).into_iter();
             let groups = groups.map(|asked| broker.found(asked.group, asked.topics));
             answer.groups = groups.collect();
         }
@@ -167,7 +173,6 @@ impl Broker {
         }
         if self.loaded.remove(&id.index).is_some() {
             self.offsets.retain(|group, _| home(group) != id.index);
-            self.rewritten.remove(&id.index);
             self.end_groups(|group| home(group) == id.index);
         }
         if partition_is_settled(self.partitions.get(&id))
@@ -197,6 +202,18 @@ impl Broker {
             }
             !known.is_empty()
         });
+        self.weigh_offsets();
+    }
+
+    /// Counts anew what memory they take: what is forgotten is not counted off.
+    pub(super) fn weigh_offsets(&mut self) {
+        let groups = self.offsets.iter().map(|(group, known)| {
+            let each = known
+                .iter()
+                .map(|((topic, _), one)| weight(topic, &one.metadata));
+            OVERHEAD + group.len() + each.sum::<usize>()
+        });
+        self.offset_bytes = groups.sum();
     }
 
     /// Takes notice of these batches. The offset behind them, if there are any.
@@ -241,15 +258,25 @@ impl Broker {
 
     fn judge(
         &mut self,
-        topic: &str,
+        group: &str,
+        place: &(String, i32),
         partition: CommitPartition,
         now: Millis,
     ) -> Result<Committed, ErrorCode> {
-        self.id(topic, partition.index)?;
+        self.id(&place.0, place.1)?;
         let metadata = partition.metadata.unwrap_or_default();
         if metadata.len() > LONGEST_METADATA {
             return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
         }
+        let more = match self.offsets.get(group).map(|known| known.get(place)) {
+            Some(Some(known)) => metadata.len().saturating_sub(known.metadata.len()),
+            Some(None) => weight(&place.0, &metadata),
+            None => weight(&place.0, &metadata) + OVERHEAD + group.len(),
+        };
+        if more > 0 && self.offset_bytes + more > MOST_BYTES {
+            return Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+        }
+        self.offset_bytes += more;
         Ok(Committed {
             offset: partition.offset,
             leader_epoch: partition.leader_epoch,
@@ -329,13 +356,19 @@ impl Broker {
         }
         let none = Offsets::new();
         let offsets = self.offsets.get(&group).unwrap_or(&none);
+        let mut seen = BTreeSet::new();
         let topics = topics
             .unwrap_or_else(|| all(offsets))
             .into_iter()
             .map(|topic| {
-                let partitions = topic.partitions.iter().map(|index| {
-                    let known = offsets.get(&(topic.name.clone(), *index));
-                    FoundPartition {
+                let partitions = topic.partitions.iter().filter_map(|index| {
+                    let known = offsets.get_key_value(&(topic.name.clone(), *index));
+                    // What was left with it may be long.
+                    if known.is_some_and(|(place, _)| !seen.insert(place)) {
+                        return None;
+                    }
+                    let known = known.map(|(_, known)| known);
+                    Some(FoundPartition {
                         index: *index,
                         offset: known.map_or(-1, |known| known.offset),
                         leader_epoch: known.map_or(-1, |known| known.leader_epoch),
@@ -343,7 +376,7 @@ impl Broker {
                             known.map_or_else(String::new, |known| known.metadata.clone()),
                         ),
                         error: ErrorCode::NONE,
-                    }
+                    })
                 });
                 FoundTopic {
                     partitions: partitions.collect(),
@@ -361,7 +394,7 @@ impl Broker {
 /// What is set for the topic.
 pub fn settings() -> Vec<NewSetting> {
     let settings = [
-        ("retention.ms", "-1"),
+        ("cleanup.policy", "compact"),
         ("segment.bytes", SEGMENT),
         ("max.message.bytes", LARGEST),
     ];
@@ -372,12 +405,17 @@ pub fn settings() -> Vec<NewSetting> {
     settings.into()
 }
 
+/// The memory that an offset takes.
+fn weight(topic: &str, metadata: &str) -> usize {
+    OVERHEAD + topic.len() + metadata.len()
+}
+
 fn partition_is_settled(partition: Option<&Partition>) -> bool {
     partition.is_some_and(Partition::is_settled)
 }
 
 /// Offsets of a group as records.
-pub fn records<'o>(group: &'o str, offsets: &'o Offsets) -> impl Iterator<Item = Encoded> + 'o {
+fn records<'o>(group: &'o str, offsets: &'o Offsets) -> impl Iterator<Item = Encoded> + 'o {
     let records = offsets.iter();
     records.map(move |(place, committed)| (key(group, place), Some(encode(committed))))
 }

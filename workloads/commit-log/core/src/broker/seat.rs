@@ -40,6 +40,8 @@ pub struct Seat {
     was_member: bool,
     controller: i32,
     heard_at: Millis,
+    /// When a controller that decides answered last.
+    guided_at: Millis,
     beat_at: Millis,
     asked: BTreeMap<i64, Asked>,
     last_ask: i64,
@@ -61,6 +63,7 @@ impl Seat {
             was_member: false,
             controller: 0,
             heard_at: now,
+            guided_at: now,
             beat_at: now,
             asked: BTreeMap::new(),
             last_ask: 0,
@@ -260,6 +263,8 @@ impl Broker {
         if now > self.seat.heard_at + MISSED * self.settings.beat_every {
             self.seat.controller = (self.seat.controller + 1) % self.settings.guides();
         }
+        let is_guided = now <= self.seat.guided_at + MISSED * self.settings.beat_every;
+        self.look_for_stranded(is_guided, now);
         if self.seat.leaves {
             let leaving = Command::Fence(Presence {
                 broker: self.settings.broker,
@@ -317,6 +322,9 @@ impl Broker {
     fn controlled_by(&mut self, from: i32, controller: i32, now: Millis) {
         if from == self.seat.controller {
             self.seat.heard_at = now;
+        }
+        if from == controller {
+            self.seat.guided_at = now;
         }
         if controller >= 0 && controller != self.seat.controller {
             self.seat.controller = controller;

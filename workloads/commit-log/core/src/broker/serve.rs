@@ -1,5 +1,6 @@
 //! Which APIs are spoken, and who answers them.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
@@ -33,6 +34,13 @@ pub enum BadRequest {
 pub trait Serve: Request {
     /// Answers at once, or keeps the call and answers later.
     fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<Self::Answer>;
+}
+
+/// What is asked for, each thing once: a name is short, and what is told of it may be long, or cost a read.
+pub fn once<T, K: Ord>(mut asked: Vec<T>, name: impl Fn(&T) -> K) -> Vec<T> {
+    let mut seen = BTreeSet::new();
+    asked.retain(|one| seen.insert(name(one)));
+    asked
 }
 
 struct Served {

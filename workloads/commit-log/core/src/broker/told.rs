@@ -3,7 +3,7 @@
 use quorate_kafka::apis::*;
 use quorate_kafka::{CONSUMERS, ErrorCode};
 
-use super::serve::Serve;
+use super::serve::{Serve, once};
 use super::{Broker, offsets};
 use crate::Millis;
 use crate::clients::Call;
@@ -42,10 +42,8 @@ impl Serve for ListGroupsRequest {
 
 impl Serve for DescribeGroupsRequest {
     fn serve(self, broker: &mut Broker, _: &Call, _: Millis) -> Option<DescribeGroupsAnswer> {
-        let groups = self
-            .groups
-            .into_iter()
-            .map(|name| broker.describe_group(name));
+        let groups = once(self.groups, String::clone).into_iter();
+        let groups = groups.map(|name| broker.describe_group(name));
         Some(DescribeGroupsAnswer {
             throttle_ms: 0,
             groups: groups.collect(),

@@ -6,6 +6,9 @@ use quorate_kafka::apis::{JoinGroupRequest, JoinProtocol};
 use crate::Millis;
 use crate::clients::{Call, Ticket};
 
+/// What a member, or a way to share the work, takes beside its words.
+pub const OVERHEAD: usize = 256;
+
 /// A member.
 #[derive(Debug, Default)]
 pub struct Member {
@@ -40,7 +43,19 @@ impl Member {
         };
         self.instance = request.instance;
         self.protocols = request.protocols;
+        // A part of a request would keep all of it in memory.
+        for JoinProtocol { metadata, .. } in &mut self.protocols {
+            *metadata = Bytes::copy_from_slice(metadata);
+        }
         self.seen(now);
+    }
+
+    /// The memory that it takes.
+    pub fn bytes(&self) -> usize {
+        let protocols = self.protocols.iter();
+        let protocols = protocols.map(|one| OVERHEAD + one.name.len() + one.metadata.len());
+        let instance = self.instance.as_ref().map_or(0, String::len);
+        OVERHEAD + self.client.len() + instance + self.part.len() + protocols.sum::<usize>()
     }
 
     /// It has said something.

@@ -11,14 +11,18 @@ mod told;
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use crate::Millis;
 use crate::clients::Call;
-use member::Member;
+use member::{Member, OVERHEAD};
 
 pub use told::EMPTY;
+
+/// No member is waited for longer, as in Kafka.
+const LONGEST_SESSION: i32 = 30 * 60 * 1000;
 
 /// An answer, and whose it is.
 #[derive(Debug)]
@@ -71,6 +75,14 @@ impl Group {
         self.members.is_empty() && self.promised.is_empty()
     }
 
+    /// The memory that it takes.
+    pub fn bytes(&self) -> usize {
+        let members = self.members.iter();
+        let members = members.map(|(name, member)| name.len() + member.bytes());
+        let promised = self.promised.keys().map(|name| OVERHEAD + name.len());
+        self.kind.len() + members.chain(promised).sum::<usize>()
+    }
+
     /// A member comes, or comes again. One that has no name gets `name`; a group that begins waits `delay` for more.
     pub fn join(
         &mut self,
@@ -103,7 +115,7 @@ impl Group {
         now: Millis,
     ) -> Result<String, (ErrorCode, String)> {
         let refuse = |error| Err((error, request.member.clone()));
-        if request.session_timeout_ms <= 0 {
+        if !(1..=LONGEST_SESSION).contains(&request.session_timeout_ms) {
             return refuse(ErrorCode::INVALID_SESSION_TIMEOUT);
         }
         let is_alone = self.members.keys().all(|member| *member == request.member);
@@ -313,7 +325,7 @@ impl Group {
                 .for_each(|member| member.part.clear());
             for Assignment { member, part } in request.assignments {
                 if let Some(member) = self.members.get_mut(&member) {
-                    member.part = part;
+                    member.part = Bytes::copy_from_slice(&part);
                 }
             }
         }

@@ -10,6 +10,8 @@ use crate::{Millis, Offset};
 const REMEMBERED: usize = 5;
 /// A producer that was silent for so long begins anew.
 const FORGOTTEN_AFTER: Millis = 24 * 3600 * 1000;
+/// A log knows no more producers: then the tenth of them begins anew that has been silent for longest.
+const MOST: usize = 10_000;
 
 quorate_kafka::message! {
     /// A producer.
@@ -85,6 +87,13 @@ impl Producers {
         });
         (producer.id, producer.epoch) = (head.producer, head.producer_epoch);
         producer.seen = now;
+        if self.0.len() > MOST {
+            // By offsets, which are the same in all replicas.
+            let last = |producer: &Producer| producer.sent.last().map(|sent| sent.offset);
+            let mut all: Vec<_> = self.0.values().map(last).collect();
+            let (_, oldest, _) = all.select_nth_unstable(MOST / 10);
+            self.0.retain(|_, producer| last(producer) >= *oldest);
+        }
     }
 
     /// Forgets those who have been silent for long.
@@ -157,6 +166,20 @@ mod tests {
         assert_eq!(Producers::from(producers.to_vec()), producers);
         producers.expire(FORGOTTEN_AFTER);
         assert_eq!(producers, Producers::default());
+    }
+
+    #[test]
+    fn of_too_many_producers_those_are_forgotten_that_have_been_silent_for_longest() {
+        let (mut producers, busy) = (Producers::default(), |at| head(0, at, 1, i64::from(at) * 2));
+        for at in 0..2 * MOST as i32 {
+            producers.learn(&busy(at), 0);
+            let mut other = head(0, 0, 1, i64::from(at) * 2 + 1);
+            other.producer = i64::from(at) + 10;
+            producers.learn(&other, 0);
+            assert!(producers.0.len() <= MOST);
+            assert!(matches!(producers.check(&busy(at)), Ok(Some(_))));
+        }
+        assert!(producers.0.len() > MOST / 2 && !producers.0.contains_key(&10));
     }
 
     #[test]

@@ -111,6 +111,12 @@ impl Log {
         head.map_err(|bad| corrupt(&segment::path(&self.dir, segment.base), 0, bad.to_string()))
     }
 
+    /// The time of the newest record.
+    pub fn newest(&self) -> Millis {
+        let newest = self.segments().map(|segment| segment.index.newest);
+        newest.max().unwrap_or(Millis::MIN)
+    }
+
     /// The first record that is not older than `time`.
     ///
     /// # Errors

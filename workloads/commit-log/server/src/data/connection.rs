@@ -59,6 +59,10 @@ pub async fn serve(
             let why = "it stood still, and held memory that others needed";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
+        () = client.1.stranded.notified() => {
+            let why = "it waited in vain while no controller was heard: another broker may lead by now";
+            Err(io::Error::new(ErrorKind::InvalidData, why))
+        }
     }
 }
 

@@ -17,9 +17,9 @@ use std::cell::RefCell;
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use quorate_commit_log_core::{Alone, Broker, Millis};
 use quorate_node::conn::{Conn, Demand};
@@ -261,8 +261,12 @@ async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbe
     }
 }
 
-/// Milliseconds since the epoch.
+/// Milliseconds since the epoch, by what the machine said when the process began. A clock that is set back later would keep the broker
+/// from its beats, and one that is set ahead would end all sessions and delete records.
 pub fn now() -> Millis {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    static BEGUN: LazyLock<(SystemTime, Instant)> =
+        LazyLock::new(|| (SystemTime::now(), Instant::now()));
+    let (time, instant) = *BEGUN;
+    let since = (time + instant.elapsed()).duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_millis() as Millis)
 }

@@ -30,6 +30,8 @@ pub struct Outbox {
     pub untaken: Share,
     /// It holds what others need.
     pub dismissed: Notify,
+    /// Another broker may serve it better.
+    pub stranded: Notify,
     /// There is something.
     pub filled: Notify,
     /// What there was is sent.
@@ -43,6 +45,7 @@ impl Outbox {
             unsent: Share::of(room),
             untaken: Share::of(room),
             dismissed: Notify::new(),
+            stranded: Notify::new(),
             filled: Notify::new(),
             emptied: Notify::new(),
         }
@@ -217,6 +220,10 @@ impl Shard {
     pub fn tick(&mut self, latest: Millis) -> Millis {
         self.broker.set_room(self.room.left());
         self.next_tick = self.broker.tick(now()).min(latest);
+        let stranded = self.broker.stranded().into_iter();
+        for outbox in stranded.filter_map(|client| self.clients.get(&client)) {
+            outbox.stranded.notify_one();
+        }
         self.deliver();
         self.next_tick
     }

@@ -7,7 +7,7 @@ use crate::frame::Request;
 
 impl Request for ListOffsetsRequest {
     const KEY: i16 = 2;
-    const VERSIONS: RangeInclusive<i16> = 1..=6;
+    const VERSIONS: RangeInclusive<i16> = 1..=7;
     const FLEXIBLE: i16 = 6;
     type Answer = ListOffsetsAnswer;
 }
@@ -17,6 +17,8 @@ impl ListOffsetsPartition {
     pub const LATEST: i64 = -1;
     /// The time that stands for the oldest record.
     pub const EARLIEST: i64 = -2;
+    /// The time that stands for the record with the newest one (KIP-734).
+    pub const NEWEST: i64 = -3;
 }
 
 crate::message! {

@@ -1,5 +1,6 @@
 //! What people ask and change by the tools of others.
 
+use super::groups::{heartbeat, join};
 use super::*;
 
 fn commit(lab: &mut Lab, client: ClientId, group: &str, offset: Offset) {

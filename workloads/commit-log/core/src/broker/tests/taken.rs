@@ -137,3 +137,30 @@ fn what_is_asked_for_again_and_again_is_told_once_and_within_the_room() {
     let mut read = || values(&lab.fetch(client, 0).records.unwrap()).len();
     assert_eq!([read(), read()], [1, 0]);
 }
+
+#[test]
+fn the_newest_record_is_found_wherever_it_is_and_once() {
+    let (mut lab, client) = Lab::with_topic();
+    let newest = |lab: &mut Lab| {
+        let asked = ListOffsetsPartition {
+            timestamp: ListOffsetsPartition::NEWEST,
+            ..ListOffsetsPartition::default()
+        };
+        let topic = ListOffsetsTopic {
+            name: "t".into(),
+            partitions: vec![asked; 2],
+        };
+        let request = ListOffsetsRequest {
+            topics: vec![topic],
+            ..ListOffsetsRequest::default()
+        };
+        let found = lab.ask(client, 7, &request).topics.remove(0).partitions;
+        assert_eq!(found[1].error, ErrorCode::INVALID_REQUEST);
+        (found[0].offset, found[0].timestamp)
+    };
+    assert_eq!(newest(&mut lab), (-1, -1));
+    for time in [3, 9, 4] {
+        write(&mut lab, client, at(time));
+    }
+    assert_eq!(newest(&mut lab), (1, 9));
+}

@@ -11,16 +11,15 @@ use quorate_world::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::{DEADLINE, KIND, path};
-use crate::known::{Told, judge, reasons};
+use super::super::{DEADLINE, KIND, path};
+use super::on_kafka;
+use crate::known::{On, Told, judge_both, known, reasons};
 use crate::shell::{kept, run};
 use crate::turn::{quorate, turn};
 
-/// What passes stands in it too, so that nothing is left out unseen.
 const TESTS: &str = include_str!("librdkafka.txt");
-const PASS: &str = "They pass, and speak to the broker.";
 /// So many are run at a time: they wait most of the time.
-const BROKERS: [&str; 4] = ["a", "b", "c", "d"];
+const BROKERS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
 /// Without rapidjson the tests of statistics are left out.
 const BUILD: &str = r#"
@@ -38,7 +37,7 @@ make -j2 -C tests test-runner
 "#;
 
 #[test]
-#[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=processes"]
+#[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=clients"]
 fn librdkafkas_own_tests_pass_but_those_that_are_named() -> Result<()> {
     let _turn = turn();
     let source = kept("librdkafka-2.12.1", BUILD)?;
@@ -54,44 +53,43 @@ fn librdkafkas_own_tests_pass_but_those_that_are_named() -> Result<()> {
     std::os::unix::fs::symlink(source.join("src"), folder.path().join("src"))?;
     let state = folder.path().join("state");
     let mut up = Up::start(&quorate(), &state, &["-f", path(&file)?])?;
-    let mut hosts = Vec::new();
+    let mut addresses = Vec::new();
     for name in BROKERS {
         up.wait_ready(KIND, name, DEADLINE)?;
         let endpoint = up.endpoints(KIND, name)?.remove(0);
-        let host = endpoint.strip_prefix("kafka://").context("a URL")?;
-        let host = host.strip_suffix(":9092").context("Kafka's port")?;
-        hosts.push(host.to_owned());
+        addresses.push(endpoint.replace("kafka://", ""));
     }
-
-    let reasons = reasons(TESTS)?;
-    let names = |passes: bool| -> BTreeSet<&str> {
-        let meant = reasons.iter().filter(|(why, _)| (*why == PASS) == passes);
-        meant.flat_map(|(_, names)| names).copied().collect()
-    };
-    let (listed, known) = (names(true), names(false));
-    let all = &listed | &known;
-    let mut passed = passing(&source, folder.path(), &hosts, &all)?;
-    // On a busy machine some wait in vain: they have another try, each alone.
-    let late: BTreeSet<_> = listed.difference(&passed).copied().collect();
-    passed.extend(passing(&source, folder.path(), &hosts[..1], &late)?);
-    let told = Told {
-        passed: passed.len(),
-        failed: all
-            .difference(&passed)
-            .map(|name| (*name).to_owned())
-            .collect(),
-    };
-    judge("commit log: librdkafka's tests", &told, &known)?;
+    let on_ours = all(&source, folder.path(), &addresses, On::Ours)?;
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
-    Ok(())
+    let on_kafka = on_kafka(|address| {
+        let addresses = BROKERS.map(|_| address.to_owned());
+        all(&source, folder.path(), &addresses, On::Original)
+    })?;
+    let suite = "commit log: librdkafka's tests";
+    judge_both(suite, TESTS, &on_ours, ("Kafka", &on_kafka))
 }
 
-/// Which of these tests pass, having spoken to one of these brokers.
+fn all(source: &Path, folder: &Path, addresses: &[String], on: On) -> Result<Told> {
+    let names = reasons(TESTS)?.into_iter().flat_map(|(_, names)| names);
+    let names: BTreeSet<_> = names.collect();
+    let mut passed = passing(source, folder, addresses, on, &names)?;
+    // On a busy machine some wait in vain: they have another try, each alone.
+    let late = &(&names - &passed) - &known(TESTS, on)?;
+    passed.extend(passing(source, folder, &addresses[..1], on, &late)?);
+    let failed = names.difference(&passed).map(|name| (*name).to_owned());
+    Ok(Told {
+        passed: passed.len(),
+        failed: failed.collect(),
+    })
+}
+
+/// Which of these tests pass on these brokers.
 fn passing<'n>(
     source: &Path,
     folder: &Path,
-    hosts: &[String],
+    addresses: &[String],
+    on: On,
     names: &BTreeSet<&'n str>,
 ) -> Result<BTreeSet<&'n str>> {
     let numbers: BTreeSet<_> = names
@@ -102,13 +100,13 @@ fn passing<'n>(
     let passed = Mutex::new(BTreeSet::new());
     let (next, all_passed) = (&numbers, &passed);
     std::thread::scope(|scope| {
-        let workers = hosts.iter().map(|host| {
+        let workers = addresses.iter().map(|address| {
             scope.spawn(move || -> Result<()> {
                 loop {
                     let Some(number) = next.lock().unwrap().next() else {
                         return Ok(());
                     };
-                    let report = one(source, folder, host, number)?;
+                    let report = one(source, folder, address, on, number)?;
                     let passes = |name: &&&str| report["tests"][**name]["state"] == "PASSED";
                     let passing = names.iter().filter(passes);
                     all_passed.lock().unwrap().extend(passing);
@@ -123,20 +121,21 @@ fn passing<'n>(
     Ok(passed.into_inner().unwrap())
 }
 
-/// What was told of the tests of a number; nothing if none of them spoke to the broker, or they were killed.
-fn one(source: &Path, folder: &Path, host: &str, number: &str) -> Result<Value> {
+/// What was told of the tests of a number; nothing if none of them spoke to a broker that is ours, or they were killed.
+fn one(source: &Path, folder: &Path, address: &str, on: On, number: &str) -> Result<Value> {
     let (own, report) = (folder.join(number), "report.json");
     std::fs::create_dir_all(&own)?;
     std::fs::write(
         own.join("test.conf"),
-        format!("bootstrap.servers={host}:9092\n"),
+        format!("bootstrap.servers={address}\n"),
     )?;
     let runner = source.join("tests/test-runner");
     let tests = format!(
         "rm -f {report}; timeout 300 {} -L >said 2>&1 || true",
         runner.display()
     );
-    let before = requests(host)?;
+    let requests = || (on == On::Ours).then(|| requests(address)).transpose();
+    let before = requests()?;
     let libraries = ["src", "src-cpp"].map(|part| source.join(part).display().to_string());
     let environment = [
         ("TESTS", number),
@@ -144,7 +143,7 @@ fn one(source: &Path, folder: &Path, host: &str, number: &str) -> Result<Value> 
         ("LD_LIBRARY_PATH", &libraries.join(":")),
     ];
     run(&own, &tests, &environment)?;
-    if requests(host)? == before {
+    if before.is_some() && requests()? == before {
         return Ok(Value::Null);
     }
     let report = std::fs::read(own.join(report)).unwrap_or_default();
@@ -152,7 +151,8 @@ fn one(source: &Path, folder: &Path, host: &str, number: &str) -> Result<Value> 
 }
 
 /// How many requests a broker has had.
-fn requests(host: &str) -> Result<String> {
+fn requests(address: &str) -> Result<String> {
+    let host = address.strip_suffix(":9092").context("Kafka's port")?;
     let metrics = format!("curl -sS http://{host}:7073/metrics");
     let only = "grep '^quorate_commit_log_requests_total'";
     run(Path::new("/"), &format!("{metrics} | {only}"), &[])

@@ -3,30 +3,25 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
+use quorate_world::commit_log::Kafka;
 use quorate_world::signal;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::{DEADLINE, Log, TOPIC, numbers};
-use crate::shell::{kept, run};
+use super::super::{DEADLINE, Log, TOPIC, numbers};
+use crate::shell::run;
 use crate::turn::turn;
 
-const GET: &str = r#"
-echo '<project><modelVersion>4.0.0</modelVersion><groupId>dev.quorate</groupId><artifactId>clients</artifactId><version>1</version>
-<dependencies><dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>4.4.0</version></dependency>
-</dependencies></project>' >pom.xml
-mvn -q -B dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=.
-"#;
 const RECORDS: usize = 20_000;
 
 /// Partition, offset and value.
 type Record = (Option<i64>, Option<i64>, String);
 
 #[test]
-#[ignore = "it wants Java 17 and Maven: make soak PART=processes"]
+#[ignore = "it wants Java 17 and Maven: make soak PART=clients"]
 fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result<()> {
     let _turn = turn();
-    let libraries = kept("kafka-tools-4.4.0", GET)?;
+    let libraries = Kafka::get()?.libraries;
     let log = Log::of_several(tempfile::tempdir()?)?;
     let (folder, addresses) = (log.folder.path(), log.addresses()?);
     let java = format!(

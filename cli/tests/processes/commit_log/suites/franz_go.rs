@@ -1,0 +1,46 @@
+//! franz-go's. Those that wait for newer protocols of groups skip themselves on ours.
+
+use anyhow::Result;
+
+use super::compare;
+use crate::known::{On, Told, known};
+use crate::shell::{go_module, run};
+use crate::turn::turn;
+
+const MODULE: &str = "github.com/twmb/franz-go@v1.22.3";
+const KNOWN: &str = include_str!("franz_go.txt");
+
+#[test]
+#[ignore = "franz-go must be compiled, for minutes: make soak PART=clients"]
+fn franz_gos_own_tests_pass_but_those_that_are_named() -> Result<()> {
+    let _turn = turn();
+    let folder = tempfile::tempdir()?;
+    let package = go_module(folder.path(), MODULE)?.join("pkg/kgo");
+    run(&package, "go test -c -o kgo.test .", &[])?;
+    // One that waits for ever would take all others with it.
+    let apart = Vec::from_iter(known(KNOWN, On::Ours)?);
+    compare("commit log: franz-go's tests", KNOWN, |address| {
+        let environment = [
+            ("KGO_SEEDS", address),
+            ("KGO_TEST_RF", "1"),
+            ("KGO_TEST_RECORDS", "50000"),
+            ("KGO_TEST_MAX_TOPIC_PARTS", "3"),
+        ];
+        let skip = format!("-test.skip '^({})$'", apart.join("|"));
+        let tests = format!("./kgo.test -test.v -test.timeout 10m {skip} || [ $? = 1 ]");
+        let said = run(
+            &package,
+            &format!("({tests}) | cut -d '(' -f 1 | sed 's/ $//'; exit $PIPESTATUS"),
+            &environment,
+        )?;
+        let mut told = Told::read(&said, "--- PASS: ", "--- FAIL: ");
+        for name in &apart {
+            let test = format!("./kgo.test -test.timeout 4m -test.run '^{name}$'");
+            match run(&package, &test, &environment) {
+                Ok(_) => told.passed += 1,
+                Err(_) => drop(told.failed.insert((*name).to_owned())),
+            }
+        }
+        Ok(told)
+    })
+}

@@ -1,0 +1,57 @@
+//! kafka-python's, out of its source distribution.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, ensure};
+
+use super::compare;
+use crate::known::Told;
+use crate::shell::{kept, run};
+use crate::turn::turn;
+
+const KNOWN: &str = include_str!("kafka_python.txt");
+/// As old a Kafka the client takes a broker for that speaks these versions.
+const LOOKS_LIKE: &str = "2.8.0";
+
+/// Its fixtures want a file for services that run already, which is missing in what is published. Without `__init__.py` Python's own
+/// package `test` wins.
+const GET: &str = "
+python3 -m venv python
+python/bin/pip install -q pytest pytest-timeout py
+python/bin/pip download -q --no-deps --no-binary :all: kafka-python==3.0.12
+tar xf kafka_python-*.tar.gz --strip-components 1
+touch test/__init__.py
+echo 'class ExternalService:
+    def __init__(self, host, port):
+        self.host, self.port = host, port
+    def open(self): pass
+    def close(self): pass
+class SpawnedService: pass' >test/service.py
+";
+
+#[test]
+#[ignore = "kafka-python's tests take minutes: make soak PART=clients"]
+fn kafka_pythons_own_tests_pass_but_those_that_are_named() -> Result<()> {
+    let _turn = turn();
+    let folder = kept("kafka-python-3.0.12", GET)?;
+    compare("commit log: kafka-python's tests", KNOWN, |address| {
+        let address = format!("kafka://{address}");
+        let environment = [
+            ("KAFKA_ROOT", "/tmp"),
+            ("KAFKA_VERSION", LOOKS_LIKE),
+            ("KAFKA_URI", &address[..]),
+        ];
+        let tests = "python/bin/python -m pytest -q -rfEp --tb=no --show-capture=no --timeout 120 test/integration/test_admin_integration.py \
+                 test/integration/test_consumer_integration.py test/integration/test_producer_integration.py || true";
+        let said = run(&folder, tests, &environment)?;
+        let named = |mark: &str| -> BTreeSet<String> {
+            let lines = said.lines().filter_map(|line| line.strip_prefix(mark));
+            let names = lines.filter_map(|line| line.split("::").nth(1)?.split([' ', '[']).next());
+            names.map(str::to_owned).collect()
+        };
+        let (passed, failed) = (named("PASSED "), &named("FAILED ") | &named("ERROR "));
+        ensure!(passed.len() > 15, "{said}");
+        let passed = passed.len();
+        Ok(Told { passed, failed })
+    })
+}

@@ -1,0 +1,30 @@
+//! The tests of clients that others wrote, unmodified, on a broker of ours, and on Kafka itself: what fails there too tells nothing of
+//! ours. Of each suite a list beside it names what fails.
+
+mod confluent;
+mod franz_go;
+mod java;
+mod kafka_python;
+mod librdkafka;
+
+use anyhow::{Result, ensure};
+use quorate_world::commit_log::Kafka;
+use rustix::process::Signal;
+
+use super::{DEADLINE, EXAMPLE, Log};
+use crate::known::{Told, judge_both};
+
+/// Runs a suite on both, and holds what fails against its list. `run` is told where the broker is.
+fn compare(suite: &str, list: &str, run: impl Fn(&str) -> Result<Told>) -> Result<()> {
+    let mut log = Log::start(EXAMPLE, tempfile::tempdir()?)?;
+    let on_ours = run(&log.addresses()?)?;
+    let ended = log.up.stop(Signal::TERM, DEADLINE)?;
+    ensure!(ended.success(), "{ended}");
+    judge_both(suite, list, &on_ours, ("Kafka", &on_kafka(run)?))
+}
+
+fn on_kafka(run: impl Fn(&str) -> Result<Told>) -> Result<Told> {
+    let folder = tempfile::tempdir()?;
+    let kafka = Kafka::get()?.start(folder.path(), 1)?;
+    run(&kafka.address)
+}

@@ -1,0 +1,173 @@
+//! Kafka itself, which Maven brings: its programs, and brokers of it.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+
+const DEADLINE: Duration = Duration::from_secs(300);
+/// Any will do.
+const CLUSTER: &str = "cXVvcmF0ZS1iZW5jaC0wMQ";
+
+/// Kafka's programs.
+#[derive(Debug)]
+pub struct Kafka {
+    /// The folder of their libraries.
+    pub libraries: PathBuf,
+}
+
+impl Kafka {
+    /// Which.
+    pub const VERSION: &str = "4.4.0";
+
+    /// Gets them, if they are not there.
+    ///
+    /// # Errors
+    /// Maven is missing, or cannot get them.
+    pub fn get() -> Result<Self> {
+        let version = Self::VERSION;
+        let home = std::env::var("HOME").context("HOME is not set")?;
+        let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
+        let folder = Path::new(&cache).join(format!("quorate/tools/kafka-{version}"));
+        let libraries = folder.join("libraries");
+        if !libraries.is_dir() {
+            std::fs::create_dir_all(&folder)?;
+            let dependency = |name: &str| {
+                format!(
+                    "<dependency><groupId>org.apache.kafka</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>"
+                )
+            };
+            let project = format!(
+                "<project xmlns=\"http://maven.apache.org/POM/4.0.0\"><modelVersion>4.0.0</modelVersion><groupId>dev.quorate</groupId>\
+                 <artifactId>peer</artifactId><version>1</version><dependencies>{}{}</dependencies></project>",
+                dependency("kafka_2.13"),
+                dependency("kafka-tools")
+            );
+            let file = folder.join("pom.xml");
+            std::fs::write(&file, project)?;
+            let part = folder.join("part");
+            let mut maven = Command::new("mvn");
+            maven.args(["-q", "-B", "-f"]).arg(file);
+            maven.args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
+            maven.arg(format!("-DoutputDirectory={}", part.display()));
+            said("Maven", maven)?;
+            std::fs::rename(part, &libraries)?;
+        }
+        Ok(Self { libraries })
+    }
+
+    fn java(&self, class: &str, arguments: &[&str]) -> Command {
+        let mut java = Command::new("java");
+        java.args(["-Xmx1G", "-cp"]).arg(self.libraries.join("*"));
+        java.arg(class).args(arguments);
+        java
+    }
+
+    /// Runs one of them; what it printed.
+    ///
+    /// # Errors
+    /// It failed.
+    pub fn run(&self, class: &str, arguments: &[&str]) -> Result<String> {
+        said(class, self.java(class, arguments))
+    }
+
+    /// Starts so many brokers, with the heap that Kafka's script gives them, and as many partitions for a new topic as ours.
+    ///
+    /// # Errors
+    /// They do not serve.
+    pub fn start(&self, folder: &Path, brokers: usize) -> Result<Brokers> {
+        let host = |number: usize| format!("127.0.78.{}", 10 + number);
+        let voters = (0..brokers).map(|number| format!("{number}@{}:9093", host(number)));
+        let voters = voters.collect::<Vec<_>>().join(",");
+        let mut commands = Vec::new();
+        for number in 0..brokers {
+            let host = host(number);
+            let settings = format!(
+                "process.roles=broker,controller\nnode.id={number}\ncontroller.quorum.voters={voters}\n\
+                 listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093\nadvertised.listeners=PLAINTEXT://{host}:9092\n\
+                 controller.listener.names=CONTROLLER\nlog.dirs={}\nnum.partitions=4\noffsets.topic.replication.factor=1\n\
+                 transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n",
+                folder.join(&host).display()
+            );
+            let file = folder.join(format!("{host}.properties"));
+            std::fs::write(&file, settings)?;
+            let file = file.to_str().context("a path in UTF-8")?;
+            self.run(
+                "kafka.tools.StorageTool",
+                &["format", "-t", CLUSTER, "-c", file],
+            )?;
+            commands.push((format!("{host}:9092"), self.java("kafka.Kafka", &[file])));
+        }
+        Brokers::start(commands)
+    }
+}
+
+fn said(name: &str, mut command: Command) -> Result<String> {
+    let ended = command.output().with_context(|| name.to_owned())?;
+    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
+    let why = String::from_utf8_lossy(&ended.stderr);
+    ensure!(ended.status.success(), "{name}: {said}{why}");
+    Ok(said)
+}
+
+/// Processes that speak Kafka's protocol, and end with this.
+#[derive(Debug, Default)]
+pub struct Brokers {
+    /// Where clients find one of them.
+    pub address: String,
+    /// From the start until each had answered a client.
+    pub started_in: Duration,
+    processes: Vec<Child>,
+}
+
+impl Brokers {
+    /// Starts these, each of which listens at its address.
+    ///
+    /// # Errors
+    /// They do not serve.
+    pub fn start(commands: Vec<(String, Command)>) -> Result<Self> {
+        let (begun, mut brokers, mut addresses) = (Instant::now(), Self::default(), Vec::new());
+        for (address, mut command) in commands {
+            command.stdin(Stdio::null()).stdout(Stdio::null());
+            let process = command.stderr(Stdio::null()).spawn();
+            let process = process.with_context(|| format!("{command:?}"))?;
+            brokers.processes.push(process);
+            addresses.push(address);
+        }
+        for address in addresses {
+            while greet(&address).is_err() {
+                ensure!(begun.elapsed() < DEADLINE, "{address} does not serve");
+                std::thread::sleep(Duration::from_millis(10));
+            }
+            brokers.address = address;
+        }
+        brokers.started_in = begun.elapsed();
+        Ok(brokers)
+    }
+
+    /// Their processes.
+    pub fn pids(&self) -> Vec<i32> {
+        let processes = self.processes.iter();
+        processes.map(|one| one.id().cast_signed()).collect()
+    }
+}
+
+impl Drop for Brokers {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+/// Asks what is spoken there: a port may be open long before anybody answers.
+fn greet(address: &str) -> std::io::Result<()> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(DEADLINE))?;
+    stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 0, 0])?;
+    stream.read_exact(&mut [0; 4])
+}

@@ -1,0 +1,275 @@
+//! Consumer groups, their offsets, and what both may take.
+
+use super::*;
+
+/// Joins, and comes again by the name that it is given.
+pub(super) fn join(lab: &mut Lab, client: ClientId) -> JoinGroupRequest {
+    // It wants to read `t`.
+    let protocol = JoinProtocol {
+        name: "range".into(),
+        metadata: Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t"),
+    };
+    let request = JoinGroupRequest {
+        group: "g".into(),
+        session_timeout_ms: 1000,
+        rebalance_timeout_ms: 3000,
+        kind: "consumer".into(),
+        protocols: vec![protocol],
+        ..JoinGroupRequest::default()
+    };
+    let named = lab.ask(client, 7, &request);
+    assert_eq!(named.error, ErrorCode::MEMBER_ID_REQUIRED);
+    let request = JoinGroupRequest {
+        member: named.member,
+        ..request
+    };
+    lab.send(client, 7, &request);
+    request
+}
+
+pub(super) fn heartbeat(lab: &mut Lab, client: ClientId, joined: &JoinGroupAnswer) -> ErrorCode {
+    let request = HeartbeatRequest {
+        group: "g".into(),
+        generation: joined.generation,
+        member: joined.member.clone(),
+        instance: None,
+    };
+    lab.ask(client, 4, &request).error
+}
+
+#[test]
+fn members_share_the_work_and_begin_anew_when_one_goes() {
+    let (mut lab, _) = Lab::with_groups();
+    let (a, b) = (lab.broker.connect(), lab.broker.connect());
+    let first = join(&mut lab, a);
+    join(&mut lab, b);
+    lab.wait(100);
+    let joined = [a, b].map(|client| lab.answer::<JoinGroupRequest>(client, 7).unwrap());
+    let leads = usize::from(joined[1].leader == joined[1].member);
+    assert_eq!((joined[0].generation, joined[leads].members.len()), (1, 2));
+    assert_eq!(joined[1 - leads].members, []);
+    let clients = [a, b];
+    for at in [1 - leads, leads] {
+        let part = |joined: &JoinGroupAnswer| Assignment {
+            member: joined.member.clone(),
+            part: joined.member.clone().into(),
+        };
+        let request = SyncGroupRequest {
+            group: "g".into(),
+            generation: 1,
+            member: joined[at].member.clone(),
+            assignments: joined.iter().filter(|_| at == leads).map(part).collect(),
+            ..SyncGroupRequest::default()
+        };
+        lab.send(clients[at], 5, &request);
+    }
+    for (client, joined) in clients.iter().zip(&joined) {
+        let answer = lab.answer::<SyncGroupRequest>(*client, 5).unwrap();
+        assert_eq!(answer.part, joined.member.as_bytes());
+        assert_eq!(heartbeat(&mut lab, *client, joined), ErrorCode::NONE);
+    }
+    // The second one falls silent, and the first one has all the work.
+    lab.wait(900);
+    assert_eq!(heartbeat(&mut lab, a, &joined[0]), ErrorCode::NONE);
+    lab.wait(100);
+    assert_eq!(
+        heartbeat(&mut lab, a, &joined[0]),
+        ErrorCode::REBALANCE_IN_PROGRESS
+    );
+    assert_eq!(
+        heartbeat(&mut lab, b, &joined[1]),
+        ErrorCode::UNKNOWN_MEMBER_ID
+    );
+    let again = lab.ask(a, 7, &first);
+    assert_eq!((again.generation, again.members.len()), (2, 1));
+    assert_eq!(
+        heartbeat(&mut lab, a, &joined[0]),
+        ErrorCode::ILLEGAL_GENERATION
+    );
+    let leaving = LeavingMember {
+        member: again.member,
+        ..LeavingMember::default()
+    };
+    let leave = LeaveGroupRequest {
+        group: "g".into(),
+        members: vec![leaving],
+        ..LeaveGroupRequest::default()
+    };
+    assert_eq!(lab.ask(a, 5, &leave).members[0].error, ErrorCode::NONE);
+    commit(&mut lab, a, "g", 1, 0);
+    let groups = vec!["g".into()];
+    let deleted = lab.ask(a, 2, &DeleteGroupsRequest { groups });
+    assert_eq!(deleted.groups[0].error, ErrorCode::NONE);
+    lab.wait(0);
+    assert!(lab.broker.groups.is_empty());
+}
+
+#[test]
+fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
+    let (mut lab, client) = Lab::with_groups();
+    let partition = CommitPartition {
+        index: 1,
+        offset: 42,
+        metadata: Some("here".into()),
+        ..CommitPartition::default()
+    };
+    let unknown = CommitPartition {
+        index: 9,
+        ..CommitPartition::default()
+    };
+    let topic = CommitTopic {
+        name: "t".into(),
+        partitions: vec![partition, unknown],
+    };
+    let request = OffsetCommitRequest {
+        group: "g".into(),
+        topics: vec![topic],
+        ..OffsetCommitRequest::default()
+    };
+    lab.send(client, 8, &request);
+    assert_eq!(
+        lab.answer::<OffsetCommitRequest>(client, 8),
+        None,
+        "the disk has it not yet"
+    );
+    lab.flush();
+    let answer = lab.answer::<OffsetCommitRequest>(client, 8).unwrap();
+    let errors = answer.topics[0]
+        .partitions
+        .iter()
+        .map(|partition| partition.error);
+    assert_eq!(
+        errors.collect::<Vec<_>>(),
+        [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]
+    );
+    lab.disk.crash(&mut fastrand::Rng::with_seed(1));
+    let mut lab = lab.again();
+    let client = lab.broker.connect();
+    for version in [7, 8] {
+        let group = OffsetGroup {
+            group: "g".into(),
+            topics: None,
+        };
+        let request = OffsetFetchRequest {
+            group: "g".into(),
+            groups: vec![group],
+            ..OffsetFetchRequest::default()
+        };
+        let mut answer = lab.ask(client, version, &request);
+        let topics = answer
+            .groups
+            .pop()
+            .map_or(answer.topics, |group| group.topics);
+        let found = &topics[0].partitions[0];
+        assert_eq!((topics.len(), found.index, found.offset), (1, 1, 42));
+        assert_eq!(found.metadata.as_deref(), Some("here"));
+    }
+}
+
+/// A group says how far it has come in the first partition.
+fn commit(lab: &mut Lab, client: ClientId, group: &str, offset: Offset, left: usize) -> ErrorCode {
+    let partition = CommitPartition {
+        offset,
+        metadata: Some("m".repeat(left)),
+        ..CommitPartition::default()
+    };
+    let topic = CommitTopic {
+        name: "t".into(),
+        partitions: vec![partition],
+    };
+    let request = OffsetCommitRequest {
+        group: group.into(),
+        topics: vec![topic],
+        ..OffsetCommitRequest::default()
+    };
+    lab.ask(client, 8, &request).topics[0].partitions[0].error
+}
+
+#[test]
+fn outdated_offsets_go_and_the_last_ones_stay() {
+    let (mut lab, client) = Lab::with_groups();
+    for offset in 0..300 {
+        for group in ["a", "b", "c"] {
+            commit(&mut lab, client, group, offset, 4000);
+        }
+    }
+    while let Some((id, first)) = lab.broker.begin_clean(lab.now) {
+        let mut next = Some(first);
+        while let Some(mut clean) = next {
+            let became = clean.run();
+            next = lab.broker.end_clean(id, clean, became, lab.now);
+        }
+    }
+    let kept = lab.disk.size(Path::new("topics")).unwrap();
+    assert!(kept < 100_000, "{kept}");
+    lab.disk.kill();
+    let lab = lab.again();
+    let last = lab.broker.offsets.values().flat_map(BTreeMap::values);
+    let last: Vec<_> = last.map(|committed| committed.offset).collect();
+    assert_eq!(last, [299; 3]);
+}
+
+#[test]
+fn when_offsets_take_too_much_those_that_are_there_still_move() {
+    let (mut lab, client) = Lab::with_groups();
+    let mut commits = (0..3000).map(|number| {
+        let group = format!("{number:030000}");
+        commit(&mut lab, client, &group, 1, 4000)
+    });
+    let refused = commits.position(|error| error == ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
+    assert!(refused > Some(1900), "{refused:?}");
+    let first = format!("{:030000}", 0);
+    assert_eq!(commit(&mut lab, client, &first, 2, 4000), ErrorCode::NONE);
+}
+
+#[test]
+fn when_members_take_too_much_no_more_come_until_some_are_gone() {
+    let (mut lab, _) = Lab::with_groups();
+    let comes = |lab: &mut Lab, number: usize| {
+        let protocol = JoinProtocol {
+            name: "range".into(),
+            metadata: vec![0; 1 << 20].into(),
+        };
+        let request = JoinGroupRequest {
+            group: number.to_string(),
+            session_timeout_ms: 1000,
+            protocols: vec![protocol],
+            ..JoinGroupRequest::default()
+        };
+        let client = lab.broker.connect();
+        lab.send(client, 3, &request);
+        let refused = lab.answer::<JoinGroupRequest>(client, 3);
+        refused.map(|answer| answer.error)
+    };
+    let refused = (0..40).find_map(|number| Some((number, comes(&mut lab, number)?)));
+    assert_eq!(refused, Some((32, ErrorCode::GROUP_MAX_SIZE_REACHED)));
+    lab.wait(100);
+    lab.wait(1000);
+    assert_eq!(comes(&mut lab, 0), None);
+}
+
+#[test]
+fn what_is_asked_of_groups_again_and_again_is_told_once() {
+    let (mut lab, client) = Lab::with_groups();
+    commit(&mut lab, client, "g", 1, 4000);
+    let topic = OffsetTopic {
+        name: "t".into(),
+        partitions: vec![0; 5],
+    };
+    let group = OffsetGroup {
+        group: "g".into(),
+        topics: Some(vec![topic; 5]),
+    };
+    let request = OffsetFetchRequest {
+        groups: vec![group; 5],
+        ..OffsetFetchRequest::default()
+    };
+    let groups = lab.ask(client, 8, &request).groups;
+    let topics = groups.iter().flat_map(|group| &group.topics);
+    assert_eq!(topics.flat_map(|topic| &topic.partitions).count(), 1);
+    let request = DescribeGroupsRequest {
+        groups: vec!["g".into(); 5],
+        ..DescribeGroupsRequest::default()
+    };
+    assert_eq!(lab.ask(client, 5, &request).groups.len(), 1);
+}
