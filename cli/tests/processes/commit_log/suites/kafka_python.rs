@@ -10,8 +10,8 @@ use crate::shell::{kept, run};
 use crate::turn::turn;
 
 const KNOWN: &str = include_str!("kafka_python.txt");
-/// Newer than the 3.0 that the client takes ours for: told of that or an older one, it speaks that Kafka's versions unasked.
-const LOOKS_LIKE: &str = "3.1.0";
+/// What the client takes ours for. Told of an older Kafka, it speaks that one's versions unasked.
+const LOOKS_LIKE: &str = "3.0.0";
 
 /// Its fixtures want a file for services that run already, which is missing in what is published. Without `__init__.py` Python's own
 /// package `test` wins.
