@@ -200,12 +200,18 @@ struct Entry {
     state: State,
 }
 
+/// Which part of the index has a key. One table of the full size would miss the processor's cache for every key, however few there
+/// are; one that grows would make a request wait until a million have moved.
+fn part(key: u128) -> usize {
+    usize::from((key >> u64::BITS) as u8)
+}
+
 /// The counters.
 #[derive(Debug)]
 pub struct Counters {
     entries: Vec<Entry>,
-    /// By key, their places in `entries`.
-    index: HashTable<u32>,
+    /// By key, their places in `entries`: see [`part`].
+    index: Vec<HashTable<u32>>,
     most: usize,
     /// The next that is looked at for one that can be used again.
     hand: usize,
@@ -220,14 +226,14 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// At most so many. Logs may remember as many requests together. The memory is asked for at once, and used when it is
-    /// needed: nothing is ever moved.
+    /// At most so many. Logs may remember as many requests together. Their memory is asked for at once, and used when it is
+    /// needed: none is ever moved.
     #[must_use]
     pub fn new(most: usize) -> Self {
         let most = most.min(u32::MAX as usize);
         Self {
             entries: Vec::with_capacity(most),
-            index: HashTable::with_capacity(most),
+            index: vec![HashTable::new(); 1 << u8::BITS],
             most,
             hand: 0,
             room: Room::new(most),
@@ -401,7 +407,7 @@ impl Counters {
 
     fn find(&self, key: u128) -> Option<usize> {
         let is_it = |at: &u32| self.entries[*at as usize].key == key;
-        let found = self.index.find(key as u64, is_it);
+        let found = self.index[part(key)].find(key as u64, is_it);
         found.map(|at| *at as usize)
     }
 
@@ -440,7 +446,7 @@ impl Counters {
             None => return Err(entry),
         };
         let entries = &self.entries;
-        self.index
+        self.index[part(key)]
             .insert_unique(key as u64, at as u32, |at| entries[*at as usize].key as u64);
         Ok(at)
     }
@@ -459,7 +465,7 @@ impl Counters {
             }
             entry.state.release(&mut self.room);
             let is_it = |it: &u32| *it as usize == at;
-            if let Ok(found) = self.index.find_entry(entry.key as u64, is_it) {
+            if let Ok(found) = self.index[part(entry.key)].find_entry(entry.key as u64, is_it) {
                 found.remove();
             }
             return Some(at);
