@@ -2,7 +2,7 @@
 
 use std::iter;
 
-use bytes::{Buf, BufMut};
+use bytes::BufMut;
 
 use crate::reader::Malformed;
 
@@ -44,13 +44,15 @@ pub(crate) fn records(
     })
 }
 
+// A leader goes through every record that it takes: as calls these three were a quarter of its time.
+#[inline(always)]
 pub(crate) fn take_record<'a>(
     rest: &mut &'a [u8],
     origin: Origin,
 ) -> Result<Record<'a>, Malformed> {
     let mut own = take_part(rest)?.ok_or(Malformed::Null)?;
     // Attributes, of which there are none yet.
-    own.try_get_i8()?;
+    take_byte(&mut own)?;
     let made = origin.timestamp.saturating_add(take_number(&mut own)?);
     Ok(Record {
         timestamp: origin.append_time.unwrap_or(made),
@@ -64,7 +66,7 @@ pub(crate) fn take_record<'a>(
 pub(crate) fn put_moved(bytes: &mut Vec<u8>, mut rest: &[u8], shift: i64) -> Result<(), Malformed> {
     while !rest.is_empty() {
         let mut own = take_part(&mut rest)?.ok_or(Malformed::Null)?;
-        let mut moved = vec![own.try_get_u8()?];
+        let mut moved = vec![take_byte(&mut own)?];
         put_number(&mut moved, take_number(&mut own)?.wrapping_add(shift));
         moved.extend_from_slice(own);
         put_part(bytes, Some(&moved));
@@ -72,6 +74,7 @@ pub(crate) fn put_moved(bytes: &mut Vec<u8>, mut rest: &[u8], shift: i64) -> Res
     Ok(())
 }
 
+#[inline(always)]
 fn take_part<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
     let length = take_number(rest)?;
     if length == -1 {
@@ -89,16 +92,21 @@ pub(crate) fn put_part(bytes: &mut Vec<u8>, part: Option<&[u8]>) {
 }
 
 /// Seven bits a byte, the lowest first; the sign is the lowest of all.
+#[inline(always)]
 fn take_number(rest: &mut &[u8]) -> Result<i64, Malformed> {
     let mut value = 0u64;
     for shift in (0..u64::BITS).step_by(7) {
-        let byte = rest.try_get_u8()?;
+        let byte = take_byte(rest)?;
         value |= u64::from(byte & 0x7f) << shift;
         if byte < 0x80 {
             return Ok((value >> 1) as i64 ^ -((value & 1) as i64));
         }
     }
     Err(Malformed::Length)
+}
+
+fn take_byte(rest: &mut &[u8]) -> Result<u8, Malformed> {
+    rest.split_off_first().copied().ok_or(Malformed::Short)
 }
 
 pub(crate) fn put_number(bytes: &mut Vec<u8>, number: i64) {
