@@ -12,7 +12,7 @@ use clap::Args;
 use serde::Deserialize;
 
 use super::out::Out;
-use super::usage;
+use super::{middle, usage};
 use crate::tool;
 use peer::Peer;
 
@@ -267,12 +267,6 @@ fn told<T>(what: &str, rows: &[T], figure: impl Fn(&T) -> f64, unit: &str) -> St
     let ratios: String = ratios.map(|ratio| format!("{ratio:>7.2}")).collect();
     let figures: Vec<_> = figures.iter().map(|one| format!("{one:.1}")).collect();
     format!("{what:<32}{ratios}   ({}{unit})", figures.join(", "))
-}
-
-fn middle(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures: Vec<f64> = figures.collect();
-    figures.sort_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or_default()
 }
 
 /// Builds the clients; where they are.

@@ -1,25 +1,27 @@
-//! Brokers beside Kafka itself: the same machine, the same generator (Kafka's own), in turns.
+//! Brokers beside Kafka itself: the same machine, the same clients (librdkafka), in turns.
 
+mod clients;
 mod peer;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use clap::Args;
 use quorate_world::commit_log::Kafka;
 
 use super::out::Out;
-use super::{probe, usage};
+use super::{middle, probe, usage};
+use clients::{Clients, Found};
 use peer::Peer;
 
-/// Brokers of a CommitLog beside Kafka's, by Kafka's own producer and consumer.
+/// Brokers of a CommitLog beside Kafka's, by a producer and a consumer of librdkafka's.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Wants Java 17 and Maven. Example:\n  cargo xtask bench commit-log --rounds 3"
+    after_help = "Wants Java 17, Maven and librdkafka-dev (Debian's packages), and 20 GB of disk. Example:\n  cargo xtask bench commit-log --rounds 5"
 )]
 pub struct Bench {
     /// How often each cell is measured on each broker, in turns.
-    #[arg(long, default_value_t = 2)]
+    #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// A part of the records of each cell, in percent.
     #[arg(long, default_value_t = 100)]
@@ -49,13 +51,9 @@ const LARGE: Cell = Cell {
     brokers: 1,
     partitions: 1,
     bytes: 100,
-    records: 5_000_000,
+    records: 2_000_000,
     pace: None,
-    settings: Some(&[
-        "batch.size=262144",
-        "linger.ms=5",
-        "enable.idempotence=false",
-    ]),
+    settings: Some(&[]),
 };
 
 const CELLS: [Cell; 8] = [
@@ -68,40 +66,38 @@ const CELLS: [Cell; 8] = [
     Cell {
         name: "1 KiB, large batches",
         bytes: 1024,
-        records: 500_000,
+        records: 200_000,
         ..LARGE
     },
     Cell {
         name: "100 B, idempotent",
-        settings: Some(&[
-            "batch.size=262144",
-            "linger.ms=5",
-            "enable.idempotence=true",
-        ]),
+        settings: Some(&["enable.idempotence=true"]),
         ..LARGE
     },
     Cell {
         name: "100 B, one a batch",
-        records: 50_000,
-        settings: Some(&["batch.size=0", "linger.ms=0", "enable.idempotence=false"]),
+        records: 30_000,
+        settings: Some(&["batch.num.messages=1", "linger.ms=0"]),
         ..LARGE
     },
     Cell {
         name: "100 B, 100,000/s",
-        records: 1_500_000,
+        records: 400_000,
         pace: Some(100_000),
-        settings: Some(&["linger.ms=1", "enable.idempotence=false"]),
+        settings: Some(&["linger.ms=1"]),
         ..LARGE
     },
     Cell {
         name: "1,000 partitions",
         partitions: 1000,
-        settings: Some(&["linger.ms=5", "enable.idempotence=false"]),
+        records: 1_000_000,
+        settings: Some(&["linger.ms=100", "sticky.partitioning.linger.ms=0"]),
         ..LARGE
     },
     Cell {
         name: "100 B, three replicas",
         brokers: 3,
+        records: 1_000_000,
         ..LARGE
     },
 ];
@@ -110,7 +106,7 @@ const CELLS: [Cell; 8] = [
 struct Row<'a> {
     name: &'static str,
     peer: &'a Peer,
-    /// Whether what is acknowledged is on the disk.
+    /// Whether what is acknowledged is on the disk: ours does that unless it is told, and Kafka only if it is.
     syncs: bool,
 }
 
@@ -118,12 +114,13 @@ impl Bench {
     /// Runs it.
     pub fn run(&self) -> Result<()> {
         let release = crate::release_folder()?;
-        let kafka = Kafka::get()?;
+        let (kafka, clients) = (Kafka::get()?, Clients::build(&release)?);
         let mut out = Out::default();
         out.line(&format!(
-            "{} cores for brokers and clients, acks=all, Kafka {} as it comes and with a sync for each append; CPU of all brokers, RSS of the largest",
+            "{} cores for brokers and clients, acks=all, Kafka {}, the middle of {} rounds in turns; CPU of all brokers, RSS of the largest",
             std::thread::available_parallelism()?,
-            Kafka::VERSION
+            Kafka::VERSION,
+            self.rounds
         ))?;
         for cells in CELLS.chunk_by(|one, next| one.brokers == next.brokers) {
             // Beside the binaries: the same disk as a user's, and not a tmpfs.
@@ -140,12 +137,13 @@ impl Bench {
                 theirs.started_in.as_secs_f64()
             ))?;
             let rows = [
-                ("ours", &ours, true),
-                ("Kafka", &theirs, false),
+                ("ours, synced", &ours, true),
                 ("Kafka, synced", &theirs, true),
+                ("ours, unsynced", &ours, false),
+                ("Kafka, unsynced", &theirs, false),
             ];
             let rows = rows.map(|(name, peer, syncs)| Row { name, peer, syncs });
-            self.compare(cells, &rows, &kafka, &mut out)?;
+            self.compare(cells, &rows, &kafka, &clients, &mut out)?;
             out.line(&probe::fsync(folder, "after")?)?;
         }
         out.keep(self.output.as_deref())
@@ -156,57 +154,70 @@ impl Bench {
         cells: &[Cell],
         rows: &[Row<'_>],
         kafka: &Kafka,
+        clients: &Clients,
         out: &mut Out,
     ) -> Result<()> {
         out.line(&format!(
-            "{:<22} {:<14} {:>11} {:>7} {:>7} {:>9} {:>12} {:>7}",
-            "what", "broker", "records/s", "p50 ms", "p99 ms", "p99.9 ms", "CPU us/rec", "RSS MB"
+            "{:<22} {:<15} {:>10} {:>7} {:>7} {:>9} {:>11} {:>9} {:>7}",
+            "what",
+            "broker",
+            "records/s",
+            "p50 ms",
+            "p99 ms",
+            "p99.9 ms",
+            "CPU us/rec",
+            "to ours",
+            "RSS MB"
         ))?;
         for (number, cell) in cells.iter().enumerate() {
             // What is consumed is what was produced last.
             let number = number - usize::from(cell.settings.is_none());
-            for round in 0..self.rounds {
-                for row in rows {
-                    let topic = format!("bench-{number}-{}", row.syncs);
-                    if round == 0 && cell.settings.is_some() {
-                        create(kafka, row, cell, &topic)?;
-                    }
-                    out.line(&self.measure(cell, kafka, row, &topic)?)?;
+            let topic = |row: &Row<'_>| format!("bench-{number}-{}", row.syncs);
+            for row in rows.iter().filter(|_| cell.settings.is_some()) {
+                create(kafka, row, cell, &topic(row))?;
+            }
+            let mut rounds: Vec<Vec<_>> = rows.iter().map(|_| Vec::new()).collect();
+            for _ in 0..self.rounds.max(1) {
+                for (row, found) in rows.iter().zip(&mut rounds) {
+                    found.push(self.measure(cell, clients, row.peer, &topic(row))?);
                 }
+            }
+            let cpu = |found: &[(Found, f64)]| middle(found.iter().map(|(_, cpu)| *cpu));
+            for (row, found) in rows.iter().zip(&rounds) {
+                let [p50, p99, p999] = [0, 1, 2].map(|which| {
+                    let micros = found.iter().filter_map(|(one, _)| Some(one.micros?[which]));
+                    let millis = cell.pace.map(|_| format!("{:.1}", middle(micros) / 1e3));
+                    millis.unwrap_or_else(|| "-".to_owned())
+                });
+                out.line(&format!(
+                    "{:<22} {:<15} {:>10.0} {p50:>7} {p99:>7} {p999:>9} {:>11.2} {:>9.2} {:>7.0}",
+                    cell.name,
+                    row.name,
+                    middle(found.iter().map(|(one, _)| one.per_second)),
+                    cpu(found),
+                    cpu(found) / cpu(&rounds[0]),
+                    usage::rss_max(&row.peer.pids)? as f64 / 1e6
+                ))?;
             }
         }
         Ok(())
     }
 
-    fn measure(&self, cell: &Cell, kafka: &Kafka, row: &Row<'_>, topic: &str) -> Result<String> {
+    /// What the clients saw, and the microseconds of CPU that a record took of the brokers.
+    fn measure(
+        &self,
+        cell: &Cell,
+        clients: &Clients,
+        peer: &Peer,
+        topic: &str,
+    ) -> Result<(Found, f64)> {
         let records = (cell.records * self.percent / 100).max(1);
-        let peer = row.peer;
+        // Nobody's sync shall wait for what the one before has left unsynced.
+        rustix::fs::sync();
         let before = usage::cpu(&peer.pids)?;
-        let found = match cell.settings {
-            Some(settings) => {
-                let load = Produced {
-                    topic,
-                    records,
-                    bytes: cell.bytes,
-                    pace: cell.pace,
-                    settings,
-                };
-                load.run(kafka, peer)?
-            }
-            None => consume(kafka, peer, topic, records)?,
-        };
+        let found = clients.run(cell, &peer.address, topic, records)?;
         let used = usage::cpu(&peer.pids)?.saturating_sub(before);
-        let [p50, p99, p999] = found
-            .latencies
-            .map(|ms| ms.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0}")));
-        Ok(format!(
-            "{:<22} {:<14} {:>11.0} {p50:>7} {p99:>7} {p999:>9} {:>12.2} {:>7.0}",
-            cell.name,
-            row.name,
-            found.per_second,
-            used.as_secs_f64() * 1e6 / records as f64,
-            usage::rss_max(&peer.pids)? as f64 / 1e6
-        ))
+        Ok((found, used.as_secs_f64() * 1e6 / records as f64))
     }
 }
 
@@ -227,74 +238,4 @@ fn create(kafka: &Kafka, row: &Row<'_>, cell: &Cell, topic: &str) -> Result<()> 
         kafka.run("org.apache.kafka.tools.GetOffsetShell", &arguments)?;
     }
     Ok(())
-}
-
-/// What a generator says in the end.
-struct Found {
-    per_second: f64,
-    /// p50, p99 and p99.9, in whole milliseconds.
-    latencies: [Option<f64>; 3],
-}
-
-struct Produced<'a> {
-    topic: &'a str,
-    records: u64,
-    bytes: u64,
-    pace: Option<u64>,
-    settings: &'a [&'a str],
-}
-
-impl Produced<'_> {
-    fn run(&self, kafka: &Kafka, peer: &Peer) -> Result<Found> {
-        let pace = self.pace.map_or("-1".to_owned(), |pace| pace.to_string());
-        let numbers = [self.records.to_string(), self.bytes.to_string(), pace];
-        let mut arguments = vec!["--topic", self.topic, "--num-records", &numbers[0]];
-        arguments.extend(["--record-size", &numbers[1], "--throughput", &numbers[2]]);
-        arguments.extend(["--bootstrap-server", &peer.address]);
-        // Where latency is claimed, that of a generator which has only begun is left out.
-        let warming = (self.records / 3).to_string();
-        if self.pace.is_some() {
-            arguments.extend(["--warmup-records", &warming]);
-        }
-        arguments.extend(["--command-property", "acks=all"]);
-        arguments.extend(self.settings);
-        let said = kafka.run("org.apache.kafka.tools.ProducerPerformance", &arguments)?;
-        // It ends well whatever was refused.
-        let all = format!("{} records sent", self.records);
-        ensure!(said.lines().any(|line| line.starts_with(&all)), "{said}");
-        let last = said.lines().rfind(|line| line.contains("99.9th"));
-        let last = last.with_context(|| said.clone())?;
-        // `N records sent, N records/sec (N MB/sec), N ms avg latency, N ms max latency, N ms 50th, ...`
-        let before = |word: &str| -> Result<f64> {
-            let (before, _) = last.split_once(word).with_context(|| last.to_owned())?;
-            let number = before.trim_end().rsplit([' ', '(']).next().unwrap_or("");
-            number.parse().with_context(|| last.to_owned())
-        };
-        Ok(Found {
-            per_second: before("records/sec")?,
-            latencies: [before("ms 50th")?, before("ms 99th")?, before("ms 99.9th")?].map(Some),
-        })
-    }
-}
-
-fn consume(kafka: &Kafka, peer: &Peer, topic: &str, records: u64) -> Result<Found> {
-    let records = records.to_string();
-    let arguments = [
-        "--bootstrap-server",
-        &peer.address,
-        "--topic",
-        topic,
-        "--num-records",
-        &records,
-        "--timeout",
-        "60000",
-    ];
-    let said = kafka.run("org.apache.kafka.tools.ConsumerPerformance", &arguments)?;
-    // A table of one line: the last column is records per second, without the time that the group took to form.
-    let last = said.lines().rfind(|line| line.matches(',').count() > 8);
-    let per_second = last.and_then(|line| line.rsplit(',').next()?.trim().parse().ok());
-    Ok(Found {
-        per_second: per_second.with_context(|| said.clone())?,
-        latencies: [None; 3],
-    })
 }

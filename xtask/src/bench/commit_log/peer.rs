@@ -34,7 +34,7 @@ impl Peer {
         std::fs::create_dir_all(&data)?;
         let mut broker = Command::new(release.join("quorate-commit-log"));
         broker.args(["--cluster", "bench", "--name", "bench-0"]);
-        broker.args(["--bind-address", OURS, "--partitions-per-broker", "1100"]);
+        broker.args(["--bind-address", OURS, "--partitions-per-broker", "2100"]);
         broker.arg("--data-dir").arg(data);
         Brokers::start(vec![(format!("{OURS}:9092"), broker)]).map(Self::from)
     }

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::out::Out;
-use super::usage;
+use super::{middle, usage};
 use crate::tool;
 use peer::{Peer, Programs, rules};
 
@@ -298,10 +298,4 @@ fn agree(members: &[Member], out: &mut Out) -> Result<()> {
         found.allowed,
         found.slowest
     ))
-}
-
-fn middle(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures: Vec<f64> = figures.collect();
-    figures.sort_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or_default()
 }

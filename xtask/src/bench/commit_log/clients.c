@@ -1,0 +1,102 @@
+/* A producer or a consumer of librdkafka's, which prints what it saw as JSON. Kafka's own tools took both processors for themselves,
+ * and tell whole milliseconds; rdkafka_performance counts a record from when it left, and not from when it was due.
+ *
+ *   clients ADDRESS TOPIC RECORDS                               consumes so many of the first partition
+ *   clients ADDRESS TOPIC RECORDS BYTES PER_SECOND [KEY=VALUE]  produces them; 0 a second: as many as go
+ */
+
+#include <librdkafka/rdkafka.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+static long done;
+/* Of each record, in microseconds; only where there is a pace. */
+static long *waited;
+
+static void fail(const char *why) {
+    fprintf(stderr, "%s\n", why);
+    exit(1);
+}
+
+static long micros(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000000 + now.tv_nsec / 1000;
+}
+
+static void set(rd_kafka_conf_t *conf, const char *key, const char *value) {
+    char why[512];
+    if (rd_kafka_conf_set(conf, key, value, why, sizeof why)) fail(why);
+}
+
+static void delivered(rd_kafka_t *client, const rd_kafka_message_t *record, void *opaque) {
+    if (record->err) fail(rd_kafka_err2str(record->err));
+    if (waited) waited[done] = micros() - (long)record->_private;
+    done++;
+}
+
+static void produce(rd_kafka_t *client, rd_kafka_topic_t *topic, long records, long bytes, long pace) {
+    char *value = memset(malloc(bytes), 'v', bytes);
+    long begun = micros();
+    for (long sent = 0; done < records;) {
+        long due = pace ? begun + sent * 1000000 / pace : 0;
+        if (sent == records || (pace && due > micros())) {
+            rd_kafka_poll(client, 1);
+        } else if (!rd_kafka_produce(topic, RD_KAFKA_PARTITION_UA, 0, value, bytes, NULL, 0, (void *)due)) {
+            if (++sent % 256 == 0) rd_kafka_poll(client, 0);
+        } else if (rd_kafka_last_error() == RD_KAFKA_RESP_ERR__QUEUE_FULL) {
+            rd_kafka_poll(client, 10);
+        } else {
+            fail(rd_kafka_err2str(rd_kafka_last_error()));
+        }
+    }
+}
+
+static void consumed(rd_kafka_message_t *record, void *opaque) {
+    if (record->err) fail(rd_kafka_message_errstr(record));
+    done++;
+}
+
+static void consume(rd_kafka_topic_t *topic, long records) {
+    rd_kafka_consume_start(topic, 0, RD_KAFKA_OFFSET_TAIL(records));
+    while (done < records)
+        if (rd_kafka_consume_callback(topic, 0, 60000, consumed, NULL) <= 0) fail("nothing came for a minute");
+}
+
+static int by_size(const void *one, const void *other) {
+    return (*(long *)one > *(long *)other) - (*(long *)one < *(long *)other);
+}
+
+int main(int count, char **words) {
+    long records = atol(words[3]), is_producer = count > 4, pace = is_producer ? atol(words[5]) : 0;
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    set(conf, "bootstrap.servers", words[1]);
+    set(conf, "socket.nagle.disable", "true");
+    /* With its queue full a consumer would rest for a second. */
+    if (!is_producer) set(conf, "queued.min.messages", "10000000");
+    if (!is_producer) set(conf, "queued.max.messages.kbytes", "2097151");
+    if (is_producer) rd_kafka_conf_set_dr_msg_cb(conf, delivered);
+    for (int at = 6; at < count; at++) {
+        const char *key = strsep(&words[at], "=");
+        set(conf, key, words[at]);
+    }
+    char why[512];
+    rd_kafka_t *client = rd_kafka_new(is_producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, why, sizeof why);
+    if (!client) fail(why);
+    rd_kafka_topic_t *topic = rd_kafka_topic_new(client, words[2], NULL);
+    /* To find the leader and to get an id is not measured. */
+    if (is_producer) produce(client, topic, 1, 1, 0);
+    done = 0;
+    if (pace) waited = calloc(records, sizeof *waited);
+
+    long begun = micros();
+    is_producer ? produce(client, topic, records, atol(words[4]), pace) : consume(topic, records);
+    printf("{\"perSecond\": %f", records * 1e6 / (micros() - begun));
+    if (pace) {
+        qsort(waited, records, sizeof *waited, by_size);
+        printf(", \"micros\": [%ld, %ld, %ld]", waited[records / 2], waited[records * 99 / 100], waited[records * 999 / 1000]);
+    }
+    puts("}");
+}

@@ -1,0 +1,48 @@
+//! Who produces and consumes: `clients.c`, which says why it is there.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use serde::Deserialize;
+
+use super::Cell;
+use crate::tool;
+
+/// Their program.
+pub struct Clients(PathBuf);
+
+/// What they print.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Found {
+    /// Records.
+    pub per_second: f64,
+    /// p50, p99 and p99.9 from when a record was due until it was acknowledged; only where there is a pace.
+    pub micros: Option<[f64; 3]>,
+}
+
+impl Clients {
+    /// Compiles them into a folder.
+    pub fn build(folder: &Path) -> Result<Self> {
+        let folder = folder.to_str().context("a path in UTF-8")?;
+        let program = format!("{folder}/kafka-clients");
+        let source = format!("{program}.c");
+        std::fs::write(&source, include_str!("clients.c"))?;
+        tool::run("cc", &["-O2", "-o", &program, &source, "-lrdkafka"])
+            .context("the clients cannot be built: apt-get install librdkafka-dev")?;
+        Ok(Self(program.into()))
+    }
+
+    /// Lets them loose on a topic.
+    pub fn run(&self, cell: &Cell, address: &str, topic: &str, records: u64) -> Result<Found> {
+        let [records, bytes, pace] =
+            [records, cell.bytes, cell.pace.unwrap_or(0)].map(|number| number.to_string());
+        let mut arguments = vec![address, topic, &records];
+        if let Some(settings) = cell.settings {
+            arguments.extend([&bytes, &pace, "acks=all"]);
+            arguments.extend(settings);
+        }
+        let said = tool::run(&self.0, &arguments)?;
+        serde_json::from_str(&said).with_context(|| said.clone())
+    }
+}
