@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::{Counters, Entry};
+use super::{Amount, Counters, Entry};
 use crate::Micros;
-use crate::codec::{Malformed, Reader};
+use crate::codec::{Malformed, Reader, put_quota};
 use crate::planted::planted;
 use crate::ring::{Succession, is_everybodys, outlives_its_owner};
 use crate::state::State;
 
 /// So many bytes are sent at once, and one counter more.
 const PIECE: usize = 1 << 18;
+/// Where a counter tells its algorithm a loan has this. Loans come last in a piece: an older build reads no further.
+const LOAN: u8 = u8::MAX;
 
 /// What is sent, by who gets it.
 #[derive(Default)]
@@ -21,9 +23,9 @@ struct Pieces<'h> {
 }
 
 impl<'h> Pieces<'h> {
-    fn put(&mut self, heir: &'h str, entry: &Entry, now: Micros) {
+    fn put(&mut self, heir: &'h str, write: impl FnOnce(&mut Vec<u8>)) {
         let piece = self.open.entry(heir).or_default();
-        entry.put(now, piece);
+        write(piece);
         if piece.len() > PIECE {
             self.full.push((heir.to_owned(), std::mem::take(piece)));
         }
@@ -38,7 +40,7 @@ impl<'h> Pieces<'h> {
 }
 
 impl Counters {
-    /// What was lent of counters that go to others counts as spent, since nobody returns it to these. To be called first.
+    /// What was lent of counters that go to others counts as spent, and goes with them. To be called first.
     pub fn close(&mut self, succession: &Succession, now: Micros) {
         self.go_on(now);
         self.end_loans_of(|amount| !succession.heirs(amount.key, amount.root).is_empty());
@@ -69,11 +71,16 @@ impl Counters {
                 if planted!(NothingIsHandedOver) {
                     continue;
                 }
-                pieces.put(heir, entry, now);
+                pieces.put(heir, |piece| entry.put(now, piece));
             }
             if !heirs.is_empty() && !is_everybodys(entry.key) {
                 entry.state.release(&mut self.room);
                 entry.fresh_at = 0;
+            }
+        }
+        for (number, loan) in std::mem::take(&mut self.loans.leaving) {
+            for heir in succession.heirs(loan.key, loan.root) {
+                pieces.put(heir, |piece| put_loan(number, &loan, piece));
             }
         }
         pieces.all()
@@ -101,7 +108,7 @@ impl Counters {
                 && entry.fresh_at > now
                 && let Some(heir) = heir(entry.root)
             {
-                pieces.put(heir, entry, now);
+                pieces.put(heir, |piece| entry.put(now, piece));
             }
         }
         pieces.all()
@@ -140,7 +147,22 @@ impl Counters {
         let told = told.min(now);
         while !reader.0.is_empty() {
             let (key, root) = (u128::from_be_bytes(reader.bytes()?), reader.long()?);
-            let fresh_at = told.saturating_add(reader.long()?);
+            let number = reader.long()?;
+            if let Some(rest) = reader.0.strip_prefix(&[LOAN]) {
+                reader.0 = rest;
+                let (quota, count) = (reader.quota()?, reader.number()?);
+                self.inherit_loan(
+                    number,
+                    Amount {
+                        key,
+                        root,
+                        quota,
+                        count,
+                    },
+                );
+                continue;
+            }
+            let fresh_at = told.saturating_add(number);
             let mut state = State::read(&mut reader, told, &mut self.room)?;
             let fresh_in = fresh_at.saturating_sub(now);
             if fresh_in == 0 {
@@ -186,6 +208,15 @@ impl Counters {
         }
         Ok(())
     }
+}
+
+fn put_loan(number: u64, loan: &Amount, piece: &mut Vec<u8>) {
+    piece.extend(loan.key.to_be_bytes());
+    piece.extend(loan.root.to_be_bytes());
+    piece.extend(number.to_be_bytes());
+    piece.push(LOAN);
+    put_quota(piece, &loan.quota);
+    piece.extend(loan.count.to_be_bytes());
 }
 
 impl Entry {
@@ -320,6 +351,42 @@ mod tests {
             assert_eq!(ask(&own, 3), (true, false), "{algorithm:?}");
             assert_eq!(ask(&moved, 59), (false, true), "{algorithm:?}");
             assert_eq!(ask(&moved, 120), (true, false), "{algorithm:?}");
+        }
+    }
+
+    #[test]
+    fn a_loan_that_is_spent_after_the_hand_over_counts_for_a_window_from_then() {
+        let claim = [claim(Algorithm::SlidingLog, 100, 1, 1)];
+        let Claim {
+            key, root, quota, ..
+        } = claim[0];
+        for (returned, left) in [(None, 92), (Some(3), 97)] {
+            let (mut first, mut next) = (Counters::new(9), Counters::new(9));
+            first
+                .lend(
+                    7,
+                    &Amount {
+                        key,
+                        root,
+                        quota,
+                        count: 8,
+                    },
+                    3,
+                    NOW,
+                )
+                .unwrap();
+            first.close(&succession(), NOW);
+            for (_, piece) in first.hand_over(0..9, &succession(), NOW) {
+                next.take_over(&piece, NOW).unwrap();
+            }
+            if let Some(spent) = returned {
+                next.returned(7, spent, NOW + crate::LOAN);
+            }
+            let mut left_after =
+                |micros| next.decide(&claim, Purpose::Explain, NOW + micros).findings[0].remaining;
+            assert_eq!(left_after(1_020_000), left);
+            assert_eq!(left_after(1_700_000), left);
+            assert_eq!(left_after(3_000_000), 100);
         }
     }
 

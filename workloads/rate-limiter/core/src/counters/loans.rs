@@ -3,6 +3,10 @@
 //! What is lent is nobody else's, and counts as taken when it comes back or ends: at its end all of it, since nobody knows. So
 //! it never counts for a shorter time than if it had been taken here when it was spent, and together no more go on than the
 //! algorithm allows.
+//!
+//! Who has a loan goes on spending it when the counter changes hands, and may not even hear of that. So it is handed over too, and
+//! counts when it ends: counted only at the hand-over it left the window too soon (seed 7348). It does count then as well, for the
+//! disk and for an heir of an older build, which know of no loans.
 
 use std::collections::VecDeque;
 
@@ -40,6 +44,8 @@ pub struct Loans {
     by_key: HashMap<u128, u32, FixedState>,
     /// When they end, the first in front; some are back by then.
     ends: VecDeque<(Micros, u64)>,
+    /// Those that are to be handed over, each behind its number.
+    pub leaving: Vec<(u64, Amount)>,
 }
 
 impl Loans {
@@ -51,8 +57,11 @@ impl Loans {
         }
     }
 
-    fn add(&mut self, number: u64, amount: Amount, now: Micros) {
-        *self.by_key.entry(amount.key).or_default() += amount.count;
+    fn add(&mut self, number: u64, mut amount: Amount, now: Micros) {
+        let lent = self.by_key.entry(amount.key).or_default();
+        // Of what another hands over nobody has checked the sum.
+        amount.count = amount.count.min(u32::MAX - *lent);
+        *lent += amount.count;
         self.by_number.insert(number, amount);
         self.ends.push_back((now + LOAN_ENDS, number));
     }
@@ -114,17 +123,34 @@ impl Counters {
         self.end_loan(number, spent);
     }
 
-    /// All that is lent of some counters counts as spent.
+    /// Takes over what another had lent. As many as it can lend itself have room beside its own.
+    pub(super) fn inherit_loan(&mut self, number: u64, loan: Amount) {
+        if self.loans.by_number.contains_key(&number) || self.loans.ends.len() >= 2 * MOST_LOANS {
+            return;
+        }
+        let ends = self.now + LOAN_ENDS + 1;
+        let Some(slot) = self.slot(loan.key, loan.root, &loan.quota) else {
+            return self
+                .unplaced
+                .add(loan.key, ends.saturating_add(loan.quota.length()));
+        };
+        self.entries[slot].fresh_at = self.entries[slot].fresh_at.max(ends);
+        self.loans.add(number, loan, self.now);
+    }
+
+    /// All that is lent of some counters counts as spent, and is to be handed over.
     pub(super) fn end_loans_of(&mut self, is_one: impl Fn(&Amount) -> bool) {
         if planted!(LoansStayBehind) {
             return;
         }
         let loans = self.loans.by_number.iter();
         let ending = loans.filter(|(_, amount)| is_one(amount));
-        let ending: Vec<_> = ending.map(|(number, _)| *number).collect();
-        for number in ending {
-            self.end_loan(number, u32::MAX);
+        let mut ending: Vec<_> = ending.map(|(number, loan)| (*number, *loan)).collect();
+        ending.sort_unstable_by_key(|(number, _)| *number);
+        for (number, _) in &ending {
+            self.end_loan(*number, u32::MAX);
         }
+        self.loans.leaving = ending;
     }
 
     pub(super) fn end_loans(&mut self) {
