@@ -89,7 +89,8 @@ impl Kafka {
                 "process.roles=broker,controller\nnode.id={number}\ncontroller.quorum.voters={voters}\n\
                  listeners=PLAINTEXT://{host}:9092,CONTROLLER://{host}:9093\nadvertised.listeners=PLAINTEXT://{host}:9092\n\
                  controller.listener.names=CONTROLLER\nlog.dirs={}\nnum.partitions=4\noffsets.topic.replication.factor=1\n\
-                 transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n",
+                 transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
+                 share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n",
                 folder.join(&host).display()
             );
             let file = folder.join(format!("{host}.properties"));
