@@ -1,7 +1,8 @@
 //! What came of the tests of others, held against a list of what is known to fail: a name a line, below a line with the reason.
 //!
 //! Where tests are also run on the server that they were written for, the reason begins with whose fault it is: `NAME too: ` if
-//! they fail there as well, and so tell nothing of ours, and `NAME alone: ` if they fail there and pass here.
+//! they fail there as well, and so tell nothing of ours, `NAME alone: ` if they fail there and pass here, and `NAME sometimes: `
+//! if they pass here, and there only with luck.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +43,7 @@ impl On {
     fn is_meant(self, reason: &str) -> bool {
         let whose = reason.split(' ').nth(1);
         match self {
-            Self::Ours => reason != PASS && whose != Some("alone:"),
+            Self::Ours => reason != PASS && !matches!(whose, Some("alone:" | "sometimes:")),
             Self::Original => matches!(whose, Some("too:" | "alone:")),
         }
     }
@@ -74,7 +75,16 @@ pub fn known(list: &str, on: On) -> Result<BTreeSet<&str>> {
 pub fn judge_both(suite: &str, list: &str, ours: &Told, original: (&str, &Told)) -> Result<()> {
     let on_ours = judge(suite, ours, &known(list, On::Ours)?);
     let suite = format!("{suite}, on {}", original.0);
-    let on_original = judge(&suite, original.1, &known(list, On::Original)?);
+    let mut fail_there = known(list, On::Original)?;
+    let by_luck = reasons(list)?
+        .into_iter()
+        .filter(|(reason, _)| reason.contains(" sometimes: "));
+    fail_there.extend(
+        by_luck
+            .flat_map(|(_, names)| names)
+            .filter(|name| original.1.failed.contains(*name)),
+    );
+    let on_original = judge(&suite, original.1, &fail_there);
     let wrong = [on_ours, on_original].into_iter().filter_map(Result::err);
     let wrong: Vec<_> = wrong.map(|error| error.to_string()).collect();
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
