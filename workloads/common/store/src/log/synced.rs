@@ -1,6 +1,7 @@
 //! How far the log was durable, in a file beside it. Damage at a log's very end looks like a write that a crash tore:
 //! only another witness can tell. This one is written behind each sync and not synced itself, so it never says too
 //! much: after the death of a process it is exact, after a power loss it may be some seconds old, torn or not there.
+//! Who has nobody else to ask pays a second sync, and it is exact then, too: see [`Synced::vouch`].
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -12,11 +13,15 @@ use crate::fs::{Disk, File};
 const NAME: &str = "synced";
 /// Segment, offset, and the CRC-32 of both: within one sector.
 const LEN: usize = 20;
+/// Where a second note is, in the next sector: a write that is torn must not take the durable note with it.
+const SECOND: usize = 512;
 
 /// The file, open.
 pub struct Synced {
     path: PathBuf,
     file: Box<dyn File>,
+    /// Where the next note goes.
+    at: usize,
 }
 
 impl Synced {
@@ -30,15 +35,16 @@ impl Synced {
             Err(error) if error.kind() == ErrorKind::NotFound => disk.create(&path),
             other => other,
         };
-        let mut bytes = [0; LEN];
+        let mut bytes = [0; SECOND + LEN];
         let read = opened.and_then(|file| {
             file.read_at(0, &mut bytes)?;
             Ok(file)
         });
-        match read {
-            Ok(file) => Ok((Self { path, file }, decode(bytes))),
-            Err(source) => Err(failed(&path, source)),
-        }
+        let file = read.map_err(|source| failed(&path, source))?;
+        let (first, second) = (decode(&bytes), decode(&bytes[SECOND..]));
+        let is_second_older = second.is_some() && second < first;
+        let at = if is_second_older { SECOND } else { 0 };
+        Ok((Self { path, file, at }, first.max(second)))
     }
 
     /// The log is durable up to here.
@@ -46,8 +52,20 @@ impl Synced {
     /// # Errors
     /// The disk refused.
     pub fn note(&mut self, position: Position) -> Result<(), LogError> {
-        let written = self.file.write_at(0, &encode(position));
+        let written = self.file.write_at(self.at as u64, &encode(position));
         written.map_err(|source| failed(&self.path, source))
+    }
+
+    /// The same, durably: whatever happens, the next start knows that much.
+    ///
+    /// # Errors
+    /// The disk refused.
+    pub fn vouch(&mut self, position: Position) -> Result<(), LogError> {
+        self.note(position)?;
+        let synced = self.file.sync();
+        synced.map_err(|source| failed(&self.path, source))?;
+        self.at = SECOND - self.at;
+        Ok(())
     }
 
     /// The log ends here from now on, though more was durable once: durably, so that no note of before says more.
@@ -55,10 +73,15 @@ impl Synced {
     /// # Errors
     /// The disk refused.
     pub fn lower(&mut self, position: Position) -> Result<(), LogError> {
+        self.at = 0;
         self.note(position)?;
-        self.file
-            .sync()
-            .map_err(|source| failed(&self.path, source))
+        let lowered = self.file.len().and_then(|length| {
+            if length > LEN as u64 {
+                self.file.set_len(LEN as u64)?;
+            }
+            self.file.sync()
+        });
+        lowered.map_err(|source| failed(&self.path, source))
     }
 }
 
@@ -78,10 +101,48 @@ fn encode(position: Position) -> [u8; LEN] {
     bytes
 }
 
-fn decode(bytes: [u8; LEN]) -> Option<Position> {
-    let intact = le32(&bytes[16..]) == crc32fast::hash(&bytes[..16]);
+fn decode(bytes: &[u8]) -> Option<Position> {
+    let intact = le32(&bytes[16..LEN]) == crc32fast::hash(&bytes[..16]);
     intact.then(|| Position {
         segment: le64(&bytes[..8]),
         offset: le64(&bytes[8..16]),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::MemFs;
+
+    fn open(disk: &MemFs) -> (Synced, Option<Position>) {
+        let disk: Disk = Arc::new(disk.clone());
+        let opened = Synced::open(&disk, Path::new("")).unwrap();
+        disk.sync_dir(Path::new("")).unwrap();
+        opened
+    }
+
+    fn at(offset: u64) -> Position {
+        Position { segment: 1, offset }
+    }
+
+    #[test]
+    fn what_was_vouched_for_outlives_a_torn_note_and_not_a_lower_one() {
+        for seed in 0..5000 {
+            let (disk, mut rng) = (MemFs::default(), fastrand::Rng::with_seed(seed));
+            let (mut synced, _) = open(&disk);
+            let last = rng.u64(1..5);
+            for offset in 1..=last {
+                synced.vouch(at(offset)).unwrap();
+            }
+            synced.note(at(9)).unwrap();
+            disk.crash(&mut rng);
+            let (mut synced, reached) = open(&disk);
+            assert!(reached >= Some(at(last)), "seed {seed}: {reached:?}");
+            synced.lower(at(0)).unwrap();
+            disk.crash(&mut rng);
+            assert_eq!(open(&disk).1, Some(at(0)), "seed {seed}");
+        }
+    }
 }
