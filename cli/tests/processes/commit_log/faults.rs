@@ -5,11 +5,11 @@ use std::os::unix::fs::FileExt;
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::commit_log::TOPIC;
-use quorate_world::{Crash, Cut, Expect, Forgetful, Load, signal};
+use quorate_world::{Crash, Cut, Expect, Forgetful, Load, condition, signal};
 use rustix::process::Signal;
 
 use super::brokers::BROKERS;
-use super::{DEADLINE, KIND, Log, READ, numbers};
+use super::{DEADLINE, EXAMPLE, KIND, Log, READ, numbers};
 use crate::turn::turn;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
@@ -134,4 +134,36 @@ fn a_segment_that_is_damaged_or_cut_short_is_fetched_anew() -> Result<()> {
         }
     }
     log.judge(load)
+}
+
+#[test]
+fn an_only_replica_whose_end_is_damaged_with_the_power_is_out_of_use_and_says_so() -> Result<()> {
+    let _turn = turn();
+    let folder = tempfile::tempdir()?;
+    let disk = Forgetful::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
+    let log = Log::start(EXAMPLE, folder)?;
+    let kcat = format!("kcat -b {} -p 0", log.addresses()?);
+    log.paste(&[&format!("seq 0 8 | {kcat} -P -t harmed")])?;
+    let segment = log.paste(&["find state/volumes -path '*/topics/*.log' -size +0"])?;
+    let segment = log.folder.path().join(segment.trim());
+    log.paste(&[&format!("seq 0 8 | {kcat} -P -t whole")])?;
+    let mut damaged = std::fs::read(&segment)?;
+    *damaged.last_mut().context("an empty segment")? ^= 4;
+    {
+        let file = File::options().write(true).open(&segment)?;
+        file.write_all_at(&damaged, 0)?;
+        file.sync_data()?;
+    }
+    log.up.lose_power(&disk, Crash::Lose, DEADLINE)?;
+    log.up.wait("another topic is served", DEADLINE, || {
+        Ok(log.paste(&[&format!("{kcat} -C -t whole -e -q")])? == numbers(0..9))
+    })?;
+    ensure!(std::fs::read(&segment)? == damaged, "the log was cut");
+    log.up.wait("the resource says where", DEADLINE, || {
+        let resource = log.up.get(KIND, "demo")?;
+        let said = condition(&resource, "Degraded").context("no condition")?;
+        let names_it = said.2.contains("harmed") && said.2.contains(".log");
+        ensure!(said.1 == "DataOffline" && names_it, "{said:?}");
+        Ok(true)
+    })
 }

@@ -14,6 +14,14 @@ const CALM: Time = ms(1500);
 /// For so long a controller is new.
 const NEW: Time = ms(200);
 
+/// A file whose end is damaged, and what it holds since.
+pub(super) struct Damaged {
+    at: usize,
+    file: PathBuf,
+    byte: u64,
+    content: Option<Vec<u8>>,
+}
+
 impl World {
     pub(super) fn fault(&mut self) {
         if self.phase != Phase::Faults {
@@ -42,6 +50,9 @@ impl World {
         }
         if self.swarm.damaged_ends && self.now() > self.calm_since + CALM && self.is_whole() {
             return self.lose_end(at);
+        }
+        if self.swarm.damaged_alone && self.rng.bool() && self.lose_only_end() {
+            return;
         }
         match self.rng.u8(..13) {
             0 | 1 if self.swarm.is_unflushed => self.lose_unflushed(),
@@ -246,6 +257,53 @@ impl World {
         });
     }
 
+    /// The same where the group counts on one replica only, if there is such a partition. It must stay out of use, as it is.
+    fn lose_only_end(&mut self) -> bool {
+        let mut ends = Vec::new();
+        for topic in self.group.state.topics.values() {
+            for (index, keepers) in topic.partitions.iter().enumerate() {
+                let replicas = keepers.replicas.iter();
+                let counted: Vec<_> = replicas.filter(|one| keepers.counts_on(**one)).collect();
+                let [&at] = counted[..] else { continue };
+                let folder = format!("topics/{:032x}/{index}", topic.id);
+                let mut files = newest(&self.places[at as usize].disk).into_iter();
+                let end = files.find(|(file, _)| file.starts_with(&folder));
+                ends.extend(end.map(|end| (at as usize, end, keepers.replicas.len())));
+            }
+        }
+        let Some((at, (file, length), replicas)) = self.rng.choice(ends) else {
+            return false;
+        };
+        self.crash(at);
+        let (now, disk, byte) = (self.now(), &self.places[at].disk, length - 1);
+        disk.flip(&file, byte, 0);
+        self.counters.add(match replicas {
+            1 => "ends damaged of a partition's only replica",
+            _ => "ends damaged of the last replica in sync",
+        });
+        self.trace.event(now, &[11, at as u64, byte], || {
+            format!("{} is damaged at byte {byte}", file.display())
+        });
+        let damaged = Damaged {
+            content: content(disk, &file),
+            at,
+            file,
+            byte,
+        };
+        self.repaired_at = now + ms(self.rng.u64(200..1500));
+        self.queue.at(self.repaired_at, Event::Restore(damaged));
+        true
+    }
+
+    /// Mends the file, if the broker has left it as it was.
+    pub(super) fn restore(&mut self, damaged: &Damaged) {
+        let disk = self.places[damaged.at].disk.clone();
+        if content(&disk, &damaged.file) == damaged.content {
+            self.end(damaged.at);
+            disk.flip(&damaged.file, damaged.byte, 0);
+        }
+    }
+
     /// A leader dies while its word is on its way that a replica is in sync, and comes back. They do not reach each other any more, so
     /// that the replica lacks what is written then; soon after the word has come the leader is gone again. True if that happens to this
     /// word: it comes late, or is lost with the controller that was to hear it.
@@ -314,6 +372,12 @@ impl World {
             self.queue.after(ms(1), Event::Start { at });
         }
     }
+}
+
+fn content(disk: &MemFs, file: &Path) -> Option<Vec<u8>> {
+    let file = disk.open(file).ok()?;
+    let mut bytes = vec![0; file.len().ok()? as usize];
+    file.read_at(0, &mut bytes).ok().map(|_| bytes)
 }
 
 /// The last segments of all logs in which there is a record, and how far they are durable.

@@ -7,7 +7,7 @@ use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
 /// What a long run must have reached.
-const DEMANDED: [&str; 33] = [
+const DEMANDED: [&str; 35] = [
     "batches acknowledged",
     "batches refused",
     "records read",
@@ -38,6 +38,8 @@ const DEMANDED: [&str; 33] = [
     "sectors that cannot be read",
     "damage found that nobody had read",
     "ends of logs lost with the power",
+    "ends damaged of a partition's only replica",
+    "ends damaged of the last replica in sync",
     "partitions compacted",
     "leaders that died before they were heard",
     "leaders that were put back",

@@ -52,6 +52,8 @@ pub struct Swarm {
     pub new_disks: bool,
     /// With the power goes the end of a log that was synced.
     pub damaged_ends: bool,
+    /// The same where nobody else has it; later somebody puts the file back.
+    pub damaged_alone: bool,
     /// Records have keys, and of each only the latest is kept.
     pub compacts: bool,
     /// Leaders die while it is on its way who is in sync.
@@ -119,6 +121,7 @@ impl Swarm {
             doubts,
             new_disks,
             damaged_ends,
+            damaged_alone: !new_disks && (8..10).contains(&aside),
             compacts,
             last_words,
             is_unflushed,

@@ -8,6 +8,7 @@ use quorate_commit_log_core::{Broker, Flushes, Millis};
 
 use super::client::Client;
 use super::group::Group;
+use super::nemesis::Damaged;
 use super::oracle::Oracle;
 use super::process::Place;
 use super::swarm::Swarm;
@@ -76,6 +77,8 @@ pub(super) enum Event {
     GiveUp { client: usize, number: u64 },
     /// A fault happens.
     Fault,
+    /// A file that was damaged is put back.
+    Restore(Damaged),
     /// The network's cuts are mended.
     Mend,
     /// Faults end.
@@ -202,6 +205,7 @@ impl World {
             } => self.client_hears(client, frame, is_leader),
             Event::GiveUp { client, number } => self.client_gives_up(client, number),
             Event::Fault => self.fault(),
+            Event::Restore(damaged) => self.restore(&damaged),
             Event::Mend => self.network.mend(),
             Event::EndOfFaults => self.end_faults(),
             Event::Check => self.check(),

@@ -21,6 +21,8 @@ quorate_planted::bugs! {
     TornIsUnacknowledged,
     /// If all lost their power, the first one that is back leads.
     FirstOneBackLeads,
+    /// The only replica in sync takes damage to the end of its log for a torn write, when its machine lost its power.
+    AloneWithoutWitness,
     /// A leader goes on without a broker that fell silent before the group has heard that it does.
     AcknowledgesUnheard,
     /// What is removed of a key is its latest value, too.

@@ -120,10 +120,10 @@ impl Broker {
                     continue;
                 };
                 let led = partition.epoch();
-                if partition.is_unflushed() && !settings.is_unflushed {
+                let is_changed = partition.assign(own, keepers, least, &settings);
+                if partition.wants_flush() {
                     self.dirty.insert(*id);
                 }
-                let is_changed = partition.assign(own, keepers, least, &settings);
                 if let Ok(epoch) = partition.epoch() {
                     let others = keepers.replicas.iter().filter(|other| **other != own);
                     let is_new = |other: &&i32| {

@@ -197,7 +197,11 @@ impl Broker {
         let (state, lag) = (&self.seat.state, self.settings.lag);
         let wishes = self.partitions.iter_mut().filter_map(|(id, partition)| {
             let is_live = |broker: i32| state.is_live(broker);
-            let (epoch, revision, in_sync) = partition.wish(lag, now, is_live)?;
+            let wish = partition.wish(lag, now, is_live);
+            if partition.wants_flush() {
+                self.dirty.insert(*id);
+            }
+            let (epoch, revision, in_sync) = wish?;
             Some(Command::Sync(Sync {
                 topic: id.topic,
                 index: id.index,

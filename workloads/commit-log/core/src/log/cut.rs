@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use quorate_store::{Disk, File, LogError, Position};
 
-use super::{Log, failed, recover, segment, tail};
+use super::{Log, failed, position, recover, segment, tail};
 use crate::{Millis, Offset};
 
 impl Log {
@@ -77,17 +77,14 @@ impl Log {
             )
         };
         let (at, _) = self.with_file(segment, scan)?;
-        Ok(Position {
-            segment: segment.base as u64,
-            offset: at,
-        })
+        Ok(position(segment.base, at))
     }
 
     /// First said, then done, the newest segment first: whatever a crash leaves of it is a log that nobody relies on.
     fn cut_at(&mut self, last: Position) -> Result<(), LogError> {
         let base = last.segment as Offset;
         self.bounds(self.start, base)?;
-        self.synced.lower(last)?;
+        self.witness.lower(last)?;
         let mut later: Vec<_> = self.segments().map(|segment| segment.base).collect();
         later.retain(|later| *later > base);
         let removed = later

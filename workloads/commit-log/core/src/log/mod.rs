@@ -9,6 +9,7 @@
 //! is not opened: nothing is cut that anybody may rely on. All other damage at the very end is a torn tail and is cut. `synced` is
 //! exact when the process died, and may be some seconds old after a power loss: damage of another kind to just these seconds is
 //! taken for a torn tail. So after a power loss no log is trusted before it was held against others: see [`crate::cluster`].
+//! Where there are none that have it all, a flush **vouches**: it syncs the note too, after the records, and that is exact then.
 //!
 //! Batches have checksums of their own, which leave out offset and epoch: those are held against their neighbours whenever a batch
 //! is read.
@@ -27,6 +28,7 @@ mod segment;
 mod tail;
 #[cfg(test)]
 mod tests;
+mod witness;
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -34,12 +36,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use quorate_kafka::{Batch, BatchHead, ErrorCode};
-use quorate_store::{Disk, File, LogError, Position, Synced};
+use quorate_store::{Disk, File, LogError, Position};
 
 use crate::{Millis, Offset};
 use bounds::Bounds;
 use segment::Segment;
 use tail::Tail;
+use witness::Witness;
 
 pub use clean::{Clean, MOST_UNPACKED};
 pub use read::Found;
@@ -67,7 +70,9 @@ pub struct Log {
     flushed: Offset,
     /// The same in bytes, and of which segment.
     flushed_bytes: (Offset, u64),
-    synced: Synced,
+    /// Below it no damage is taken for a torn tail, even after a power loss.
+    vouched: Offset,
+    witness: Witness,
     /// See [`Bounds`].
     cleaned: Offset,
     /// See [`Bounds`].
@@ -86,6 +91,8 @@ pub struct Flush {
     segment: Offset,
     bytes: u64,
     end: Offset,
+    /// If it vouches.
+    witness: Option<Witness>,
 }
 
 impl Flush {
@@ -94,7 +101,18 @@ impl Flush {
     /// # Errors
     /// The disk refused, and nobody knows what it has.
     pub fn run(&mut self) -> io::Result<()> {
-        self.file.sync()
+        self.file.sync()?;
+        let Some(witness) = &self.witness else {
+            return Ok(());
+        };
+        match witness.vouch(position(self.segment, self.bytes)) {
+            // It will have room again, and another flush vouches then.
+            Err(error) if is_full(&error) => {
+                self.witness = None;
+                Ok(())
+            }
+            vouched => vouched.map_err(io::Error::other),
+        }
     }
 }
 
@@ -116,7 +134,7 @@ impl Log {
         bounds.write(&**disk, dir)
     }
 
-    /// Opens a log that was created, and says how many bytes of a torn tail were cut. All that it holds is durable.
+    /// Opens a log that was created, and says how many bytes of a torn tail were cut. All that it holds is durable, and vouched for.
     ///
     /// # Errors
     /// The disk refused, or what it holds is damaged.
@@ -149,7 +167,12 @@ impl Log {
         self.flushed
     }
 
-    /// How much is not.
+    /// Everything below is durable, and a restart would miss it.
+    pub fn vouched(&self) -> Offset {
+        self.vouched
+    }
+
+    /// How much is not durable.
     pub fn unflushed_bytes(&self) -> u64 {
         let ((base, flushed), last) = (self.flushed_bytes, &self.tail.segment);
         last.bytes - if base == last.base { flushed } else { 0 }
@@ -212,9 +235,10 @@ impl Log {
         Ok(head.base_offset)
     }
 
-    /// Begins to make all that was appended durable; nothing if that is so, or under way.
-    pub fn begin_flush(&mut self) -> Option<Flush> {
-        if self.has_failed || self.flushed == self.tail.end {
+    /// Begins to make all that was appended durable, and to vouch for it if that is asked; nothing if that is so, or under way.
+    pub fn begin_flush(&mut self, vouches: bool) -> Option<Flush> {
+        let done = if vouches { self.vouched } else { self.flushed };
+        if self.has_failed || done == self.tail.end {
             return None;
         }
         Some(Flush {
@@ -223,6 +247,7 @@ impl Log {
             segment: self.tail.segment.base,
             bytes: self.tail.segment.bytes,
             end: self.tail.end,
+            witness: vouches.then(|| self.witness.clone()),
         })
     }
 
@@ -235,6 +260,9 @@ impl Log {
             return Ok(());
         }
         self.check(became)?;
+        if flush.witness.is_some() {
+            self.vouched = flush.end;
+        }
         // Of an older segment all was flushed when the next one began.
         if flush.segment == self.tail.segment.base {
             self.to_flush = Some(flush.file);
@@ -252,10 +280,8 @@ impl Log {
         self.live()?;
         self.flush_here()?;
         // Durably: nobody is asked after such an end whether something is missing.
-        self.synced.lower(Position {
-            segment: self.tail.segment.base as u64,
-            offset: self.tail.segment.bytes,
-        })?;
+        let last = &self.tail.segment;
+        self.witness.vouch(position(last.base, last.bytes))?;
         self.tail.summarize(&*self.disk, &self.dir)
     }
 
@@ -297,13 +323,9 @@ impl Log {
 
     fn note_synced(&mut self, bytes: u64) {
         self.flushed_bytes = (self.tail.segment.base, bytes);
-        let segment = self.tail.segment.base as u64;
-        let synced = Position {
-            segment,
-            offset: bytes,
-        };
-        // Without it the last note holds, which says less.
-        let _ = self.synced.note(synced);
+        if self.vouched < self.flushed {
+            self.witness.note(position(self.tail.segment.base, bytes));
+        }
     }
 
     fn bounds(&self, start: Offset, newest: Offset) -> Result<(), LogError> {
@@ -347,6 +369,11 @@ fn write_placed(file: &mut dyn File, at: u64, placed: &[u8], batch: &[u8]) -> io
     }
     file.write_at(at, placed)?;
     file.write_at(at + placed.len() as u64, rest)
+}
+
+fn position(segment: Offset, offset: u64) -> Position {
+    let segment = segment as u64;
+    Position { segment, offset }
 }
 
 fn is_full(error: &LogError) -> bool {

@@ -9,7 +9,8 @@ use quorate_store::{Disk, File, LogError, Position, Synced};
 
 use super::bounds::Bounds;
 use super::tail::Tail;
-use super::{Log, clean, corrupt, failed, segment, tail};
+use super::witness::Witness;
+use super::{Log, clean, corrupt, failed, position, segment, tail};
 use crate::{Millis, Offset};
 
 /// So much is written again at a time.
@@ -22,8 +23,9 @@ pub fn open(
     now: Millis,
 ) -> Result<(Log, u64), LogError> {
     let bounds = Bounds::read(&*disk, &dir)?;
-    let bases = segments(&disk, &dir, &bounds)?;
+    // Before the folder is synced: a note that vouches must have a durable name.
     let (mut synced, reached) = Synced::open(&disk, &dir)?;
+    let bases = segments(&disk, &dir, &bounds)?;
     let (mut tail, mut finished) = (Tail::new(bases[0]), VecDeque::new());
     for base in &bases[..bases.len() - 1] {
         // Its records are in the one before: a crash kept it from going.
@@ -43,7 +45,11 @@ pub fn open(
     let mut file = disk.open(&path).map_err(io)?;
     let length = file.len().map_err(io)?;
     let mut torn = 0;
-    if !tail.recall(&*disk, &dir, length) {
+    let is_recalled = tail.recall(&*disk, &dir, length);
+    if is_recalled {
+        // It may have been longer since that was noted.
+        check_reached(&path, last, length, reached, None)?;
+    } else {
         let scanned = segment::scan(&*file, 0..length, &mut |_, batch| tail.find(batch, now));
         let (end, damage) = scanned.map_err(io)?;
         // Told before the tail is touched: what is refused stays as it is.
@@ -55,10 +61,12 @@ pub fn open(
         }
         torn = length - end;
     }
-    synced.note(Position {
-        segment: last as u64,
-        offset: tail.segment.bytes,
-    })?;
+    let end = position(last, tail.segment.bytes);
+    let was_closed = is_recalled && reached == Some(end);
+    match was_closed || length == 0 {
+        true => synced.note(end)?,
+        false => synced.vouch(end)?,
+    }
     let log = Log {
         to_flush: Some(disk.open(&path).map_err(io)?),
         disk,
@@ -68,9 +76,10 @@ pub fn open(
         finished,
         flushed: tail.end,
         flushed_bytes: (last, tail.segment.bytes),
+        vouched: tail.end,
         tail,
         file,
-        synced,
+        witness: Witness::new(synced),
         cleaned: bounds.cleaned,
         forgotten: bounds.forgotten,
         is_finished: false,
@@ -142,10 +151,7 @@ fn check_reached(
     reached: Option<Position>,
     damage: Option<String>,
 ) -> Result<(), LogError> {
-    let found = Position {
-        segment: last as u64,
-        offset: end,
-    };
+    let found = position(last, end);
     let Some(lost) = reached.filter(|reached| *reached > found) else {
         return Ok(());
     };

@@ -33,7 +33,7 @@ fn append(log: &mut Log, count: usize, bytes: usize) -> Result<Offset, LogError>
 }
 
 fn flush(log: &mut Log) -> Result<(), LogError> {
-    let Some(mut flush) = log.begin_flush() else {
+    let Some(mut flush) = log.begin_flush(false) else {
         return Ok(());
     };
     let became = flush.run();
@@ -118,7 +118,7 @@ fn a_crash_keeps_all_that_was_flushed_and_no_batch_in_part() {
                 appended.push((first, first + count as Offset - 1));
                 match rng.u8(..8) {
                     0 => flush(&mut log).unwrap(),
-                    1 if under_way.is_none() => under_way = log.begin_flush(),
+                    1 if under_way.is_none() => under_way = log.begin_flush(false),
                     2 => {
                         if let Some(mut flush) = under_way.take() {
                             let became = flush.run();
@@ -144,6 +144,81 @@ fn a_crash_keeps_all_that_was_flushed_and_no_batch_in_part() {
         }
     }
     assert!(cut > 20, "{cut}");
+}
+
+#[test]
+fn damage_to_what_was_vouched_for_is_no_torn_tail_even_after_a_power_loss() {
+    for seed in 0..500 {
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let disk = MemFs::default();
+        let mut log = create(&disk, rng.u64(1000..5000));
+        for _ in 0..rng.usize(1..20) {
+            append(&mut log, 2, rng.usize(..300)).unwrap();
+            flush(&mut log).unwrap();
+        }
+        let (base, bytes) = log.flushed_bytes;
+        if rng.bool() {
+            let mut flush = log.begin_flush(true).unwrap();
+            let became = flush.run();
+            log.end_flush(flush, became).unwrap();
+        } else {
+            disk.kill();
+            log = open_with(&disk, 5000).unwrap().0;
+        }
+        assert_eq!(log.vouched(), log.end());
+        log.divide(u64::MAX);
+        append(&mut log, 1, 10).unwrap();
+        flush(&mut log).unwrap();
+        disk.crash(&mut rng);
+        assert!(disk.flip(&segment::path(Path::new(DIR), base), bytes - 1, 0));
+        let found = open_with(&disk, 5000).map(drop);
+        let is_told = matches!(found, Err(LogError::Corrupt { .. }));
+        assert!(is_told, "seed {seed}: {found:?}");
+    }
+}
+
+#[test]
+fn a_flush_that_began_before_a_cut_vouches_for_nothing() {
+    let disk = MemFs::default();
+    let mut log = create(&disk, 5000);
+    append(&mut log, 1, 10).unwrap();
+    append(&mut log, 1, 10).unwrap();
+    let mut flush = log.begin_flush(true).unwrap();
+    log.cut(1, 0).unwrap();
+    let became = flush.run();
+    log.end_flush(flush, became).unwrap();
+    assert_eq!(log.vouched(), 1);
+    disk.kill();
+    assert_eq!(open_with(&disk, 5000).unwrap().0.end(), 1);
+}
+
+#[test]
+fn a_disk_without_room_for_the_note_vouches_later() {
+    let disk = MemFs::default();
+    let mut log = create(&disk, 5000);
+    append(&mut log, 1, 10).unwrap();
+    for (room, vouched) in [(Some(0), 0), (None, 1)] {
+        disk.fail_after(room);
+        let mut flush = log.begin_flush(true).unwrap();
+        let became = flush.run();
+        log.end_flush(flush, became).unwrap();
+        assert_eq!((log.flushed(), log.vouched()), (1, vouched));
+    }
+}
+
+#[test]
+fn a_log_that_is_as_short_again_as_when_it_was_closed_misses_the_rest() {
+    let disk = MemFs::default();
+    let mut log = create(&disk, 5000);
+    append(&mut log, 1, 10).unwrap();
+    let bytes = log.bytes();
+    log.close().unwrap();
+    let mut log = open_with(&disk, 5000).unwrap().0;
+    append(&mut log, 1, 10).unwrap();
+    flush(&mut log).unwrap();
+    log.file.set_len(bytes).unwrap();
+    let found = open_with(&disk, 5000).map(drop);
+    assert!(matches!(found, Err(LogError::Corrupt { .. })), "{found:?}");
 }
 
 #[test]
@@ -385,7 +460,7 @@ fn what_is_cut_is_as_if_it_had_never_been_there() {
                     flush(&mut log).unwrap();
                 }
             }
-            let under_way = log.begin_flush();
+            let under_way = log.begin_flush(false);
             let at = rng.usize(..appended.len());
             let (first, last) = appended[at];
             log.cut(rng.i64(first..=last), 0).unwrap();

@@ -39,6 +39,8 @@ pub struct Lead {
     joining: BTreeSet<i32>,
     /// Those of them for whom the group was asked: from then on it may say so at any time.
     proposed: BTreeSet<i32>,
+    /// See [`Lead::is_alone`].
+    is_alone: bool,
     copies: BTreeMap<i32, Copy>,
     high_watermark: Option<Offset>,
 }
@@ -56,6 +58,7 @@ impl Lead {
             in_sync: keepers.in_sync.clone(),
             joining: BTreeSet::new(),
             proposed: BTreeSet::new(),
+            is_alone: keepers.in_sync.len() == 1,
             copies: BTreeMap::new(),
             high_watermark: None,
         }
@@ -69,6 +72,13 @@ impl Lead {
         self.in_sync.clone_from(&keepers.in_sync);
         self.joining.clear();
         self.proposed.clear();
+        self.is_alone = keepers.in_sync.len() == 1;
+    }
+
+    /// Whether nobody else is in sync, or the group may say so at any time. After a power loss there is no other log then to hold this
+    /// one against: it must vouch for what is acknowledged.
+    pub fn is_alone(&self) -> bool {
+        self.is_alone && !planted!(AloneWithoutWitness)
     }
 
     /// Everything below is acknowledged; none, as long as nobody knows how far the leader before had come.
@@ -133,7 +143,9 @@ impl Lead {
 
     /// Looks how far everything is acknowledged, the own disk being that far. Whether it is further than before.
     pub fn advance(&mut self, own: Offset) -> bool {
-        let reached = match self.has_enough() && !self.has_rivals {
+        // A follower vouches for nothing: more than that may have been acknowledged before.
+        let is_late = self.is_alone() && own < self.first;
+        let reached = match self.has_enough() && !self.has_rivals && !is_late {
             true => self.least_flushed(own),
             false => None,
         };
@@ -165,14 +177,17 @@ impl Lead {
     }
 
     /// Whom the group shall list in sync, with their sessions, and on which revision, if that is to change: without those who
-    /// have been slow for `lag`, and with those who have become quick.
+    /// have been slow for `lag`, and with those who have become quick. The last other one is not given up before all that was
+    /// acknowledged is `vouched` for here.
     pub fn wish(
         &mut self,
         end: Offset,
+        vouched: Offset,
         lag: Millis,
         now: Millis,
         is_live: impl Fn(i32) -> bool,
     ) -> Option<(i64, BTreeMap<i32, i64>)> {
+        let acknowledged = self.high_watermark.unwrap_or(self.first);
         let mut wished = BTreeMap::from([(self.own, 0)]);
         for broker in self.in_sync.iter().filter(|one| **one != self.own) {
             // Who has not spoken yet is waited for as long as one who is slow.
@@ -205,13 +220,16 @@ impl Lead {
                 continue;
             }
             self.joining.insert(*broker);
-            if copy.flushed >= Some(self.high_watermark.unwrap_or(self.first)) {
+            if copy.flushed >= Some(acknowledged) {
                 wished.insert(*broker, copy.session);
             }
         }
         let is_as_listed = wished.len() == self.in_sync.len()
             && self.in_sync.iter().all(|one| wished.contains_key(one));
-        if is_as_listed && self.proposed.is_empty() && !self.has_rivals {
+        self.is_alone |= wished.len() == 1;
+        let has_asked = !self.proposed.is_empty() || self.is_alone && self.in_sync.len() > 1;
+        let must_vouch = wished.len() == 1 && self.is_alone() && vouched < acknowledged;
+        if must_vouch || is_as_listed && !has_asked && !self.has_rivals {
             return None;
         }
         if planted!(DroppedWithoutAsking) {

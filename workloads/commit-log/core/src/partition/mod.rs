@@ -215,21 +215,33 @@ impl Partition {
         self.is_unflushed
     }
 
+    /// Whether it has something that does not count as kept before a flush.
+    pub fn wants_flush(&self) -> bool {
+        let log = self.log.as_ref();
+        log.is_ok_and(|log| self.kept(log) < log.end())
+    }
+
+    fn vouches(&self) -> bool {
+        !self.is_unflushed && self.lead().is_ok_and(Lead::is_alone)
+    }
+
     /// Everything below counts as kept here.
     fn kept(&self, log: &Log) -> Offset {
         match self.is_unflushed {
             true => log.end(),
+            false if self.vouches() => log.vouched(),
             false => log.flushed(),
         }
     }
 
     /// See [`Log::begin_flush`].
     pub fn begin_flush(&mut self) -> Option<Flush> {
+        let vouches = self.vouches();
         let log = self.log.as_mut().ok()?;
         if self.is_unflushed && log.unflushed_bytes() < UNFLUSHED_BYTES {
             return None;
         }
-        log.begin_flush()
+        log.begin_flush(vouches)
     }
 
     /// See [`Log::end_flush`].
@@ -452,7 +464,11 @@ impl Partition {
         let (Role::Leads(lead), Ok(log)) = (&mut self.role, &self.log) else {
             return None;
         };
-        let (revision, in_sync) = lead.wish(log.end(), lag, now, is_live)?;
+        let vouched = match self.is_unflushed {
+            true => log.end(),
+            false => log.vouched(),
+        };
+        let (revision, in_sync) = lead.wish(log.end(), vouched, lag, now, is_live)?;
         Some((lead.epoch, revision, in_sync))
     }
 

@@ -18,14 +18,21 @@ fn keepers(leader: i32, in_sync: &[i32]) -> Keepers {
     }
 }
 
-#[test]
-fn what_was_told_to_be_acknowledged_is_read_while_too_few_are_in_sync() {
+fn flush(partition: &mut Partition) {
+    let mut flush = partition.begin_flush().unwrap();
+    let became = flush.run();
+    partition.end_flush(flush, became);
+    partition.progress();
+}
+
+/// Broker 1, which follows 0 and has flushed three records; of two it was told that they are acknowledged.
+fn follower(least: usize) -> Partition {
     let disk: Disk = Arc::new(MemFs::default());
     Log::create(&disk, Path::new("a"), 0).unwrap();
     let log = Log::open(disk, "a".into(), 4000, 0).map(|(log, _)| log);
     let mut partition = Partition::new(log);
     let settings = TopicSettings::default();
-    partition.assign(1, &keepers(0, &[0, 1]), 2, &settings);
+    partition.assign(1, &keepers(0, &[0, 1]), least, &settings);
     for acknowledged in 0..3_i64 {
         let mut batch = batch_of(&[NewRecord::default()], Stamp::NONE);
         batch[..8].copy_from_slice(&acknowledged.to_be_bytes());
@@ -38,12 +45,53 @@ fn what_was_told_to_be_acknowledged_is_read_while_too_few_are_in_sync() {
         };
         assert!(partition.take(0, piece, 0));
     }
-    let ended = partition
-        .begin_flush()
-        .map(|mut flush| (flush.run(), flush));
-    let (became, flush) = ended.unwrap();
-    partition.end_flush(flush, became);
-    partition.assign(1, &keepers(1, &[1]), 2, &settings);
+    flush(&mut partition);
+    partition
+}
+
+#[test]
+fn who_is_left_alone_tells_no_high_watermark_before_he_vouches_for_it() {
+    let mut partition = follower(1);
+    partition.assign(1, &keepers(1, &[1]), 1, &TopicSettings::default());
+    partition.progress();
+    assert!(partition.high_watermark().is_err() && partition.wants_flush());
+    flush(&mut partition);
+    assert_eq!(partition.high_watermark(), Ok(3));
+}
+
+#[test]
+fn the_last_follower_is_given_up_when_the_leader_vouches_for_what_both_have() {
+    let mut partition = follower(1);
+    partition.assign(1, &keepers(1, &[0, 1]), 1, &TopicSettings::default());
+    let wish = |partition: &mut Partition, now| {
+        let wish = partition.wish(100, now, |_| true);
+        wish.map(|(_, _, in_sync)| in_sync.into_keys().collect::<Vec<_>>())
+    };
+    assert_eq!(wish(&mut partition, 0), None);
+    assert!(!partition.wants_flush(), "of two neither vouches");
+    assert_eq!(wish(&mut partition, 101), None, "the other one is slow");
+    flush(&mut partition);
+    assert_eq!(wish(&mut partition, 102), Some(vec![1]));
+    let position = Position {
+        epoch: 2,
+        end: 3,
+        flushed: 3,
+        last_epoch: 1,
+        ..Position::default()
+    };
+    partition.hear(0, 5, position, 103);
+    let both = Some(vec![0, 1]);
+    assert_eq!(
+        wish(&mut partition, 103),
+        both,
+        "it takes back what it said"
+    );
+}
+
+#[test]
+fn what_was_told_to_be_acknowledged_is_read_while_too_few_are_in_sync() {
+    let mut partition = follower(2);
+    partition.assign(1, &keepers(1, &[1]), 2, &TopicSettings::default());
     partition.progress();
     let mut read = |from| {
         partition

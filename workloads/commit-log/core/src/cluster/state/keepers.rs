@@ -9,6 +9,7 @@
 //! But for one case. When a machine loses its power, its disk may have lost the end of a log, and nobody there can tell whether that was
 //! acknowledged. Such a replica is **unproven**: as long as anybody else can lead, somebody else does, who has it copied what it lacks.
 //! If all have lost their power, the longest of their logs has everything: two are compared at least, so that one may be damaged.
+//! One who was alone in sync is compared with nobody: its log knows what was acknowledged, and is out of use if it lacks that.
 //! Where nobody waits for a disk any number of them may lack something: there all are waited for.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -35,7 +35,7 @@ fn append(log: &mut Log, records: &[(u8, Option<u8>)], stamp: Stamp) {
 }
 
 fn flush(log: &mut Log) {
-    if let Some(mut flush) = log.begin_flush() {
+    if let Some(mut flush) = log.begin_flush(false) {
         let became = flush.run();
         log.end_flush(flush, became).unwrap();
     }
