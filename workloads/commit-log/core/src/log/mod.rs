@@ -167,7 +167,7 @@ impl Log {
         self.flushed
     }
 
-    /// Everything below is durable, and a restart would miss it.
+    /// Everything below is durable, and a restart would tell any damage to it.
     pub fn vouched(&self) -> Offset {
         self.vouched
     }
