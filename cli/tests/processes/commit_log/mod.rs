@@ -27,6 +27,8 @@ const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/commit-l
 const RECORDS: usize = 20_000;
 /// So many records a group reads at a time.
 const READ: u64 = 5_000;
+/// The host takes a process that dies sooner for one in a crash loop: after the seventh it waits 30 s with the next.
+const LONG_ENOUGH: Duration = Duration::from_secs(5);
 
 struct Log {
     up: Up,
@@ -101,7 +103,10 @@ fn a_killed_broker_loses_nothing_acknowledged_and_groups_go_on() -> Result<()> {
     log.wait_tried()?;
     let load = log.load()?;
     ensure!(log.read_on(&log.addresses()?)? == numbers(0..READ));
-    for _ in 0..if soaks() { 20 } else { 2 } {
+    for kill in 1..=if soaks() { 20 } else { 2 } {
+        if kill % 3 == 0 {
+            std::thread::sleep(LONG_ENOUGH);
+        }
         let member = log.up.members()?.remove(0);
         load.window("the broker killed", Expect::Service, || {
             signal(member.pid, Signal::KILL)?;
