@@ -17,11 +17,14 @@ use crate::names::program;
 /// So many records wait for their acknowledgement at most: as fast as the broker takes them, it gets more.
 const IN_FLIGHT: &str = "queue.buffering.max.messages=1000";
 /// A broker that was cut off says nothing any more: what was sent to it is sent to the next.
-const PATIENCE: [&str; 4] = [
+const PATIENCE: [&str; 6] = [
     "-X",
     "socket.timeout.ms=3000",
     "-X",
     "request.timeout.ms=2000",
+    // The name of a pod that was replaced leads to its old address for a moment, where nobody refuses.
+    "-X",
+    "socket.connection.setup.timeout.ms=3000",
 ];
 /// So many it writes before it rests.
 const AT_A_TIME: u64 = 100;
