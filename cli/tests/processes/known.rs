@@ -41,7 +41,7 @@ pub enum On {
 impl On {
     /// Whether what has this reason fails there.
     fn is_meant(self, reason: &str) -> bool {
-        let whose = reason.split(' ').nth(1);
+        let whose = whose(reason);
         match self {
             Self::Ours => reason != PASS && !matches!(whose, Some("alone:" | "sometimes:")),
             Self::Original => matches!(whose, Some("too:" | "alone:")),
@@ -78,7 +78,7 @@ pub fn judge_both(suite: &str, list: &str, ours: &Told, original: (&str, &Told))
     let mut fail_there = known(list, On::Original)?;
     let by_luck = reasons(list)?
         .into_iter()
-        .filter(|(reason, _)| reason.contains(" sometimes: "));
+        .filter(|(reason, _)| whose(reason) == Some("sometimes:"));
     fail_there.extend(
         by_luck
             .flat_map(|(_, names)| names)
@@ -103,4 +103,9 @@ pub fn judge(suite: &str, told: &Told, known: &BTreeSet<&str>) -> Result<()> {
         "{suite}: add to the list {unknown:#?}, take out {mended:#?}"
     );
     Ok(())
+}
+
+/// The second word of a reason: see the module.
+fn whose(reason: &str) -> Option<&str> {
+    reason.split(' ').nth(1)
 }

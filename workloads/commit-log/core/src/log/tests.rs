@@ -33,9 +33,11 @@ fn append(log: &mut Log, count: usize, bytes: usize) -> Result<Offset, LogError>
 }
 
 fn flush(log: &mut Log) -> Result<(), LogError> {
-    let Some(mut flush) = log.begin_flush(false) else {
-        return Ok(());
-    };
+    let begun = log.begin_flush(false);
+    begun.map_or(Ok(()), |flush| finish(log, flush))
+}
+
+fn finish(log: &mut Log, mut flush: Flush) -> Result<(), LogError> {
     let became = flush.run();
     log.end_flush(flush, became)
 }
@@ -120,9 +122,8 @@ fn a_crash_keeps_all_that_was_flushed_and_no_batch_in_part() {
                     0 => flush(&mut log).unwrap(),
                     1 if under_way.is_none() => under_way = log.begin_flush(false),
                     2 => {
-                        if let Some(mut flush) = under_way.take() {
-                            let became = flush.run();
-                            log.end_flush(flush, became).unwrap();
+                        if let Some(flush) = under_way.take() {
+                            finish(&mut log, flush).unwrap();
                         }
                     }
                     _ => {}
@@ -158,9 +159,8 @@ fn damage_to_what_was_vouched_for_is_no_torn_tail_even_after_a_power_loss() {
         }
         let (base, bytes) = log.flushed_bytes;
         if rng.bool() {
-            let mut flush = log.begin_flush(true).unwrap();
-            let became = flush.run();
-            log.end_flush(flush, became).unwrap();
+            let flush = log.begin_flush(true).unwrap();
+            finish(&mut log, flush).unwrap();
         } else {
             disk.kill();
             log = open_with(&disk, 5000).unwrap().0;
@@ -183,10 +183,9 @@ fn a_flush_that_began_before_a_cut_vouches_for_nothing() {
     let mut log = create(&disk, 5000);
     append(&mut log, 1, 10).unwrap();
     append(&mut log, 1, 10).unwrap();
-    let mut flush = log.begin_flush(true).unwrap();
+    let flush = log.begin_flush(true).unwrap();
     log.cut(1, 0).unwrap();
-    let became = flush.run();
-    log.end_flush(flush, became).unwrap();
+    finish(&mut log, flush).unwrap();
     assert_eq!(log.vouched(), 1);
     disk.kill();
     assert_eq!(open_with(&disk, 5000).unwrap().0.end(), 1);
@@ -199,9 +198,8 @@ fn a_disk_without_room_for_the_note_vouches_later() {
     append(&mut log, 1, 10).unwrap();
     for (room, vouched) in [(Some(0), 0), (None, 1)] {
         disk.fail_after(room);
-        let mut flush = log.begin_flush(true).unwrap();
-        let became = flush.run();
-        log.end_flush(flush, became).unwrap();
+        let flush = log.begin_flush(true).unwrap();
+        finish(&mut log, flush).unwrap();
         assert_eq!((log.flushed(), log.vouched()), (1, vouched));
     }
 }
