@@ -9,8 +9,8 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "make %-6s %s\n", $$1, $$2 }' Makefile
 
 up: ## Build, start examples/raft-cluster.yaml on this machine and show it live
-	@$(prepare) && cargo build --release --locked --workspace --bin quorate --bin quorate-raft-cluster
-	@$(prepare) && exec "$$CARGO_TARGET_DIR/release/quorate" up -f examples/raft-cluster.yaml
+	@$(prepare) && cargo build --profile fast --locked --workspace --bin quorate --bin quorate-raft-cluster
+	@$(prepare) && exec "$$CARGO_TARGET_DIR/fast/quorate" up -f examples/raft-cluster.yaml
 
 test: ## Run every check and test
 	@.ci/test

@@ -31,17 +31,17 @@ pub fn run(workspace: &Metadata) -> Result<()> {
         .filter_map(|target| target.name.strip_suffix(SUFFIX))
         .collect();
     let mut cargo = tool::cargo(workspace.workspace_root.as_std_path());
-    cargo.args(["build", "--release", "--locked", "--workspace"]);
+    cargo.args(["build", "--profile=fast", "--locked", "--workspace"]);
     for binary in &binaries {
         cargo.args(["--example", &format!("{binary}{SUFFIX}")]);
     }
-    let built = cargo.status().context("cannot run cargo")?;
-    ensure!(built.success(), "the build failed: see above");
-    let release = workspace.target_directory.join("release");
+    let status = cargo.status().context("cannot run cargo")?;
+    ensure!(status.success(), "the build failed: see above");
+    let built = workspace.target_directory.join("fast");
     for binary in binaries {
-        let example = release.join(format!("examples/{binary}{SUFFIX}"));
+        let example = built.join(format!("examples/{binary}{SUFFIX}"));
         for name in VARIANTS {
-            let folder = release.join("variants").join(name);
+            let folder = built.join("variants").join(name);
             std::fs::create_dir_all(&folder)?;
             copy(example.as_std_path(), folder.join(binary).as_std_path())?;
         }

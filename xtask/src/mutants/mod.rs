@@ -310,7 +310,7 @@ fn built(tree: &Path) -> PathBuf {
 fn tests(tree: &Path, subject: &Subject) -> Command {
     let mut cargo = cargo(tree);
     cargo
-        .args(["test", "--release", "--locked", "--quiet"])
+        .args(["test", "--profile=fast", "--locked", "--quiet"])
         .arg("--manifest-path")
         .arg(tree.join(subject.package).join("Cargo.toml"));
     cargo

@@ -32,7 +32,7 @@ impl Step {
 
 const UNITS: &[&str] = &[
     "test",
-    "--release",
+    "--profile=fast",
     "--locked",
     "--workspace",
     "--lib",
@@ -40,7 +40,7 @@ const UNITS: &[&str] = &[
 ];
 const PROCESSES: &[&str] = &[
     "test",
-    "--release",
+    "--profile=fast",
     "--locked",
     "--workspace",
     "--test",
@@ -48,14 +48,14 @@ const PROCESSES: &[&str] = &[
 ];
 const KUBERNETES: &[&str] = &[
     "test",
-    "--release",
+    "--profile=fast",
     "--locked",
     "--workspace",
     "--test",
     "kubernetes",
 ];
 const BINARIES: Step = Cargo(
-    &["build", "--release", "--locked", "--workspace", "--bins"],
+    &["build", "--profile=fast", "--locked", "--workspace", "--bins"],
     &[],
 );
 const VARIANTS: Step = Cargo(&["xtask", "variants"], &[]);

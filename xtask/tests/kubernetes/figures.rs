@@ -1,6 +1,6 @@
 //! The time without writes over many runs, and writes per second beside the embedded host. It measures, so CI leaves
 //! it out; as root, after `.ci/e2e` has built:
-//! `cargo test --release --locked --workspace --test kubernetes -- --ignored --nocapture ten_runs`.
+//! `cargo test --profile fast --locked --workspace --test kubernetes -- --ignored --nocapture ten_runs`.
 
 use std::time::Duration;
 

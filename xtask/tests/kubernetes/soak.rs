@@ -1,4 +1,4 @@
-//! The long tier, by name: `cargo test --release --locked --workspace --test kubernetes -- --ignored --nocapture NAME`, as
+//! The long tier, by name: `cargo test --profile fast --locked --workspace --test kubernetes -- --ignored --nocapture NAME`, as
 //! root, after `.ci/e2e` has built. Measurements stand in `figures` and `many`.
 
 use anyhow::Result;

@@ -90,7 +90,7 @@ fn with<S: Simulation>(bug: &Bug, seed: u64, trace: bool) -> Result<(), Failure>
 
 fn how_to_record<S: Simulation>(file: &Path) -> String {
     format!(
-        "record them anew: cargo run --release --bin quorate-sim --features quorate-sim/planted-bugs -- {} --plant all --seeds 40000 --record {}",
+        "record them anew: cargo run --profile fast --bin quorate-sim --features quorate-sim/planted-bugs -- {} --plant all --seeds 40000 --record {}",
         S::NAME,
         file.display()
     )
