@@ -9,7 +9,7 @@ help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "make %-6s %s\n", $$1, $$2 }' Makefile
 
 up: ## Build, start examples/raft-cluster.yaml on this machine and show it live
-	@$(prepare) && cargo build --profile fast --locked --workspace --bin quorate --bin quorate-raft-cluster
+	@$(prepare) && cargo build --profile fast --locked --workspace --bin quorate $(addprefix --bin quorate-,raft-cluster cache rate-limiter commit-log)
 	@$(prepare) && exec "$$CARGO_TARGET_DIR/fast/quorate" up -f examples/raft-cluster.yaml
 
 test: ## Run every check and test

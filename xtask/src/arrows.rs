@@ -4,6 +4,7 @@
 //! A crate's place is its folder, so that a new kind needs no line here.
 
 mod circles;
+mod entry_points;
 mod links;
 mod names;
 mod place;
@@ -38,6 +39,7 @@ pub fn run(root: &Path) -> Result<()> {
     let crates = crates(root)?;
     let mut faults = forbidden(&crates);
     faults.extend(links::check(root, &crates)?);
+    faults.extend(entry_points::check(root, &crates)?);
     faults.extend(names::check(root, quorate_plan::kinds())?);
     // The parts of a simulated world hold it, and are held by it; so it is with a kind's state and its commands.
     let is_layered = |ours: &&Crate| !matches!(ours.place, Place::Sim | Place::Core(_));
@@ -233,7 +235,14 @@ mod tests {
         ),
         (
             "cli",
-            &["operator/local", "operator/plan", "lab/world", "lab/check"],
+            &[
+                "operator/local",
+                "operator/manager",
+                "operator/plan",
+                "workloads/kv/server",
+                "lab/world",
+                "lab/check",
+            ],
         ),
         (
             "xtask",
@@ -277,8 +286,8 @@ mod tests {
             ("lab/sim", "workloads/kv/server"),
             ("lab/check", "lab/sim"),
             ("lab/world", "workloads/kv/server"),
-            ("cli", "workloads/kv/server"),
-            ("cli", "operator/manager"),
+            ("cli", "xtask"),
+            ("cli", "rocksdb"),
             ("operator/api", "xtask"),
             ("workloads/kv/server", "rocksdb"),
             ("lab/sim", "librocksdb-sys"),

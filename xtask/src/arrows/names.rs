@@ -35,7 +35,9 @@ pub fn check(root: &Path, kinds: &[&dyn AnyKind]) -> Result<Vec<String>> {
         let (folder, names) = (app.replace('-', "_"), spellings(kind.names(), app));
         for shared in SHARED {
             for file in sources(&root.join(shared), &folder)? {
-                if REGISTRIES.iter().any(|registry| file.ends_with(registry)) {
+                if file.ends_with(format!("cli/src/bin/quorate-{app}.rs"))
+                    || REGISTRIES.iter().any(|registry| file.ends_with(registry))
+                {
                     continue;
                 }
                 let text = std::fs::read_to_string(&file)
@@ -116,7 +118,7 @@ fn shipped(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// The Rust files below a folder, but for tests, others' sources, and the kind's own folder and file.
-fn sources(folder: &Path, own: &str) -> Result<Vec<PathBuf>> {
+pub(super) fn sources(folder: &Path, own: &str) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let entries =
         std::fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))?;
@@ -124,7 +126,7 @@ fn sources(folder: &Path, own: &str) -> Result<Vec<PathBuf>> {
         let path = entry?.path();
         let name = path.file_stem().and_then(|name| name.to_str());
         let name = name.unwrap_or_default();
-        if name == own || ["tests", "testing", "third-party"].contains(&name) {
+        if name == own || ["tests", "testing"].contains(&name) {
             continue;
         }
         if path.is_dir() {

@@ -122,7 +122,12 @@ impl Place {
             Lab(_) => {
                 matches!(used, Lab(_) | Manager) || reaches(&Sim, used) || reaches(&Local, used)
             }
-            Cli => matches!(used, Lab(_)) || reaches(&Sim, used) || reaches(&Local, used),
+            Cli => {
+                used.is_entry_points_only()
+                    || matches!(used, Lab(_))
+                    || reaches(&Sim, used)
+                    || reaches(&Local, used)
+            }
         }
     }
 
@@ -140,9 +145,14 @@ impl Place {
         matches!(self, Plan | Engine | Local | Manager)
     }
 
-    /// Whether users get a binary of it.
+    /// Whether the `cli` package may use this crate only in `src/bin` and in tests, not in the `quorate` command.
+    pub fn is_entry_points_only(&self) -> bool {
+        matches!(self, Manager | Server(_) | Shell(_))
+    }
+
+    /// Whether this is the package that holds the shipped binaries.
     pub fn is_shipped(&self) -> bool {
-        matches!(self, Cli | Manager | Server(_))
+        matches!(self, Cli)
     }
 }
 

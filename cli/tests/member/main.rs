@@ -1,4 +1,4 @@
-//! The built binary: one and three members on loopback addresses of their own.
+//! The shipped `quorate-raft-cluster` binary: one and three members, each on its own loopback address.
 #![allow(clippy::unwrap_used)]
 
 mod admin;
