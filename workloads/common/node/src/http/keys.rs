@@ -65,11 +65,13 @@ mod tests {
 
     #[test]
     fn a_key_is_the_rest_of_the_path() {
-        let table: [(&str, &[u8]); 8] = [
+        let table: [(&str, &[u8]); 10] = [
             ("/kv/a", b"a"),
             ("/kv/a/b", b"a/b"),
             ("/kv//a/", b"/a/"),
             ("/kv/a%2Fb", b"a/b"),
+            ("/kv/a%23b", b"a#b"),
+            ("/kv/a#b", b"a"),
             ("/kv/%FF%00", b"\xff\0"),
             ("/kv/a+b%20c", b"a+b c"),
             ("/kv/%2e%2e", b".."),

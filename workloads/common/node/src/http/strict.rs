@@ -82,7 +82,7 @@ fn check_framing(headers: &HeaderMap) -> Result<(), Unlawful> {
     })
 }
 
-/// RFC 9112, section 3.2, and RFC 9113, section 8.3.1. (A fragment never gets here: see third-party/README.md.)
+/// RFC 9112, section 3.2, and RFC 9113, section 8.3.1. The `http` crate has already dropped a raw `#` and what follows it.
 fn check_target(method: &Method, uri: &Uri, version: Version) -> Result<(), Refusal> {
     let refuse = |why: &str| Err(bad_request("target", why));
     let target = uri.path_and_query().map_or("", |target| target.as_str());
