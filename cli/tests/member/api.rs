@@ -138,6 +138,9 @@ async fn keys_are_bytes() {
     assert_eq!(status("GET", "/kv/%ff%00").await, 200);
     assert_eq!(status("PUT", "/kv//").await, 201);
     assert_eq!(status("GET", "/kv/%2F").await, 200);
+    assert_eq!(status("PUT", "/kv/c%23d").await, 201);
+    assert_eq!(status("GET", "/kv/c%23d").await, 200);
+    assert_eq!(status("GET", "/kv/c").await, 404, "%23 is part of the key");
     let longest = "%FF".repeat(4096);
     assert_eq!(status("PUT", &format!("/kv/{longest}")).await, 201);
     let too_long = member
