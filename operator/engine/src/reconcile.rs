@@ -292,6 +292,12 @@ mod tests {
             Vec::new()
         }
 
+        fn sets_of(&self, _: &Value) -> Vec<String> {
+            Vec::new()
+        }
+
+        fn migrate(&self, _: &mut Value, _: quorate_plan::StoredObjects<'_>) {}
+
         fn invalid(
             &self,
             _: &Value,

@@ -10,8 +10,8 @@ use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
 use quorate_engine::{Failure, Host, Key, Snapshot};
 use quorate_plan::slo::budget;
 use quorate_plan::{
-    APP, Action, AnyKind, Env, Event, INSTANCE, Object, Observed, admin_address, certificate_names,
-    co_owner_reference, is_analysed, is_pod_of, owner_reference,
+    APP, Action, AnyKind, Env, Event, INSTANCE, Object, Observed, StoredObjects, admin_address,
+    certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateFault, MemberRequest};
 use serde_json::{Value, json};
@@ -219,11 +219,16 @@ impl Host for LocalHost {
         key: &Key,
     ) -> Result<Option<Snapshot>, Failure> {
         let key = ObjectKey::new(&kind.names().plural, &key.namespace, &key.name);
-        let Some(resource) = self.node.store.get(&key) else {
+        let Some(mut resource) = self.node.store.get(&key) else {
             return Ok(None);
         };
         let uid = resource["metadata"]["uid"].as_str().unwrap_or_default();
         let mut observed = self.members_of(kind.marks().app, &key.namespace, uid, &key.name);
+        let stored = StoredObjects {
+            stateful_sets: &observed.stateful_sets,
+            claims: &observed.claims,
+        };
+        kind.migrate(&mut resource, stored);
         let whose = &kind.names().kind;
         let objectives = &self.node.objectives;
         observed.budget = objectives.lately(|said| budget(whose, &key.namespace, &key.name, said));

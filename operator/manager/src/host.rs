@@ -16,7 +16,7 @@ use quorate_client::Answers;
 use quorate_engine::{Failure, Host, Key, Snapshot};
 use quorate_plan::slo::{RulesAs, budget};
 use quorate_plan::{
-    Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, analysis_run,
+    Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, StoredObjects, analysis_run,
     certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateFault, MemberRequest};
@@ -335,6 +335,11 @@ impl Host for KubeHost {
         let pods = caches.pods.of(&owner);
         let pods = named(pods.filter(|pod| is_pod_of(pod, &uid, &stateful_sets)));
         let claims = named(caches.claims.of(&owner));
+        let stored = StoredObjects {
+            stateful_sets: &stateful_sets,
+            claims: &claims,
+        };
+        kind.migrate(&mut resource, stored);
         let mut objects = caches.objects(&owner);
         objects.retain(|object| belongs(object.metadata(), &uid));
         let members = self.around.members.of(&pods).await;

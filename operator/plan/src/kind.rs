@@ -6,11 +6,14 @@ pub mod commit_log;
 pub mod raft_cluster;
 pub mod rate_limiter;
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::marker::PhantomData;
 use std::sync::OnceLock;
 
 use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 use kube::core::object::HasStatus;
@@ -56,6 +59,13 @@ pub trait Kind: Send + Sync + 'static {
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example;
 
+    /// The names of this resource's objects. They differ from [`Kind::NAMES`] if an earlier release named them differently.
+    fn names_of(_resource: &Self::Resource) -> KindNames {
+        Self::NAMES
+    }
+    /// Records in the status what the objects of an earlier release imply for this resource. Hosts call it on every
+    /// observation, before anything else reads the resource.
+    fn migrate(_resource: &mut Value, _objects: StoredObjects<'_>) {}
     /// Checks the whole resource, and says everything that is wrong with it at once.
     fn validate(resource: &Self::Resource, env: &Env) -> Result<Self::Valid, Vec<Invalid>>;
     /// What a change of a living resource may not do: the CRD's transition rules, for a host without API server.
@@ -86,6 +96,15 @@ pub trait Kind: Send + Sync + 'static {
     fn try_next(resource: &Self::Resource, endpoint: &str) -> Vec<String>;
     /// The Secret with the members' certificates.
     fn certificates(resource: &Self::Resource) -> Option<&str>;
+}
+
+/// The objects that hold a resource's data, by name, as in [`Observed`].
+#[derive(Clone, Copy, Debug)]
+pub struct StoredObjects<'a> {
+    /// The StatefulSets that the resource owns.
+    pub stateful_sets: &'a BTreeMap<String, StatefulSet>,
+    /// The claims with its name in their labels, including those of an earlier resource of that name.
+    pub claims: &'a BTreeMap<String, PersistentVolumeClaim>,
 }
 
 /// The status of a kind.
@@ -251,8 +270,12 @@ pub trait AnyKind: Send + Sync {
     fn crd(&self) -> CustomResourceDefinition;
     /// How its objects are marked.
     fn marks(&self) -> KindNames;
-    /// What the StatefulSets of a resource of this name are called, in the order of [`Kind::POOLS`].
+    /// What the StatefulSets of a new resource of this name are called, in the order of [`Kind::POOLS`].
     fn sets(&self, resource: &str) -> Vec<String>;
+    /// What the StatefulSets of an existing resource are called; see [`Kind::names_of`].
+    fn sets_of(&self, resource: &Value) -> Vec<String>;
+    /// See [`Kind::migrate`].
+    fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>);
     /// Reads and checks a resource.
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected>;
     /// The status of a resource that was refused, where what runs goes on running; none for what is not of the schema.
@@ -333,6 +356,11 @@ fn read<K: Kind + ?Sized>(resource: &Value) -> Option<K::Resource> {
     serde::Deserialize::deserialize(resource).ok()
 }
 
+fn set_names<K: Kind>(resource: &str, names: KindNames) -> Vec<String> {
+    let pools = K::POOLS.iter();
+    pools.map(|pool| set_name(resource, names, *pool)).collect()
+}
+
 impl<K: Kind> AnyKind for Erased<K>
 where
     K::Status: DeserializeOwned,
@@ -361,10 +389,17 @@ where
     }
 
     fn sets(&self, resource: &str) -> Vec<String> {
-        let pools = K::POOLS.iter();
-        pools
-            .map(|pool| set_name(resource, K::NAMES, *pool))
-            .collect()
+        set_names::<K>(resource, K::NAMES)
+    }
+
+    fn sets_of(&self, resource: &Value) -> Vec<String> {
+        let names = read::<K>(resource).map_or(K::NAMES, |resource| K::names_of(&resource));
+        let name = resource["metadata"]["name"].as_str().unwrap_or_default();
+        set_names::<K>(name, names)
+    }
+
+    fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>) {
+        K::migrate(resource, objects);
     }
 
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected> {
@@ -385,9 +420,10 @@ where
         let meta = resource.meta();
         let mut status = resource.status().cloned().unwrap_or_default();
         if let Some((name, uid)) = meta.name.as_deref().zip(meta.uid.as_deref()) {
-            let census =
-                |pool: &PoolName| Census::of(set_name(name, K::NAMES, *pool), uid, observed, now);
-            let pools: Vec<_> = K::POOLS.iter().map(census).collect();
+            let sets = set_names::<K>(name, K::names_of(&resource)).into_iter();
+            let pools: Vec<_> = sets
+                .map(|set| Census::of(set, uid, observed, now))
+                .collect();
             K::report(&resource, &pools.iter().collect::<Vec<_>>(), &mut status);
         }
         pool::invalid(

@@ -8,7 +8,7 @@ use quorate_wire::CertificateNames;
 use serde_json::Value;
 
 use crate::AnyKind;
-use crate::common::names::{CLIENT, PEERS};
+use crate::common::names::{CLIENT, PEERS, ordinal};
 
 /// Where a pod's health listener is, once the pod has an address.
 pub fn health_address(pod: &Pod) -> Option<SocketAddr> {
@@ -33,11 +33,13 @@ pub fn certificate_names(
     pods: &BTreeMap<String, Pod>,
     cluster_domain: &str,
 ) -> CertificateNames {
-    let text = |field: &str| resource["metadata"][field].as_str().unwrap_or_default();
-    let (sets, namespace) = (kind.sets(text("name")), text("namespace"));
-    let pods = pods
-        .values()
-        .filter_map(|pod| admin_address(pod, cluster_domain));
+    let sets = kind.sets_of(resource);
+    let namespace = resource["metadata"]["namespace"]
+        .as_str()
+        .unwrap_or_default();
+    let is_member = |name: &str| sets.iter().any(|set| ordinal(set, name).is_some());
+    let pods = pods.iter().filter(|(name, _)| is_member(name));
+    let pods = pods.filter_map(|(_, pod)| admin_address(pod, cluster_domain));
     let mut members: Vec<_> = pods
         .filter_map(|address| Some(address.rsplit_once(':')?.0.to_owned()))
         .collect();

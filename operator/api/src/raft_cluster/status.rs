@@ -26,6 +26,10 @@ pub struct RaftClusterStatus {
     /// The leader's term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<i64>,
+    /// True for a cluster created by the first release. Its objects keep their names (`NAME`, `NAME-client`), without the
+    /// `-rcl` that newer clusters have.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub legacy_names: bool,
 }
 
 /// One member.

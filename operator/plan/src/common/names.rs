@@ -68,3 +68,10 @@ pub(crate) fn set_name(resource: &str, kind: KindNames, pool: PoolName) -> Strin
     tags.filter(|tag| !tag.is_empty())
         .fold(resource.to_owned(), |name, tag| format!("{name}-{tag}"))
 }
+
+/// The ordinal in a pod's name, or a claim's.
+pub(crate) fn ordinal(prefix: &str, name: &str) -> Option<i32> {
+    let digits = name.strip_prefix(prefix)?.strip_prefix('-')?;
+    let ordinal: i32 = digits.parse().ok()?;
+    (ordinal >= 0 && ordinal.to_string() == digits).then_some(ordinal)
+}

@@ -67,6 +67,13 @@ impl Members {
         }
     }
 
+    /// Names the StatefulSet of the first pool, for a resource whose objects are not named as a new one's.
+    #[must_use]
+    pub fn with_first_set(mut self, set: String) -> Self {
+        self.grouped = self.grouped.map(|(_, voters)| (set, voters));
+        self
+    }
+
     /// Whether a pod is one of the pool whose members form a group.
     #[must_use]
     pub fn is_grouped(&self, pod: &str) -> bool {

@@ -9,6 +9,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::quantity;
 use quorate_wire::{GroupStatus, MemberState, MemberStatus};
 
+use crate::common::names::ordinal;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::IMAGE;
 use crate::planted::planted;
@@ -236,13 +237,6 @@ pub(super) fn is_ready(pod: &Pod) -> bool {
     let conditions = status.and_then(|status| status.conditions.as_ref());
     let mut conditions = conditions.into_iter().flatten();
     conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True")
-}
-
-/// The ordinal in a pod's name, or a claim's.
-fn ordinal(prefix: &str, name: &str) -> Option<i32> {
-    let digits = name.strip_prefix(prefix)?.strip_prefix('-')?;
-    let ordinal: i32 = digits.parse().ok()?;
-    (ordinal >= 0 && ordinal.to_string() == digits).then_some(ordinal)
 }
 
 fn fresh<'a>(

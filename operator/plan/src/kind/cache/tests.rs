@@ -191,3 +191,20 @@ fn a_cluster_hears_of_its_first_shards_as_soon_as_somebody_leads() {
     assert!(asked.is_some(), "another generation of the same");
     assert_eq!(words, "nothing is being changed");
 }
+
+#[test]
+fn the_feature_level_is_raised_once_non_voters_know_it_too() {
+    let mut desired = desired(3);
+    let mut observed = observed(&desired, 6, &three());
+    // The first round records the running revision as stable.
+    desired.resource.status = Some(Caches::decide(&desired, &observed, now()).status);
+    for (upgraded, raises) in [(VOTERS, false), (6, true)] {
+        for ordinal in 0..upgraded {
+            let answer = observed.members.get_mut(&format!("{SET}-{ordinal}"));
+            answer.unwrap().status.as_mut().unwrap().feature_level = 2;
+        }
+        let actions = Caches::decide(&desired, &observed, now()).actions;
+        let raise = |action: &Action| matches!(action, Action::Ask { request, .. } if request.name == "RaiseLevel");
+        assert_eq!(actions.iter().any(raise), raises, "{actions:?}");
+    }
+}

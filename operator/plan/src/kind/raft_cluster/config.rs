@@ -19,11 +19,33 @@ pub(super) fn lines(valid: &ValidRaftCluster) -> String {
         let _ = writeln!(file, "{key}: {number}");
         file
     });
-    for (key, patterns) in [
-        ("allowedHosts", &valid.allowed_hosts),
-        ("allowedOrigins", &valid.allowed_origins),
-    ] {
-        let _ = writeln!(file, "{key}: \"{}\"", patterns.join(","));
+    if !valid.is_legacy {
+        for (key, _, patterns) in callers(valid) {
+            let _ = writeln!(file, "{key}: \"{patterns}\"");
+        }
     }
     file
+}
+
+/// The settings that a cluster of the first release gets as variables. Its members may still run that release, which
+/// refuses unknown keys in the file but ignores unknown variables.
+pub(super) fn variables(valid: &ValidRaftCluster) -> Vec<(&'static str, String)> {
+    let callers = callers(valid).into_iter();
+    callers
+        .filter(|(.., patterns)| valid.is_legacy && !patterns.is_empty())
+        .map(|(_, variable, patterns)| (variable, patterns))
+        .collect()
+}
+
+/// Who may call: each setting's key, variable and value.
+fn callers(valid: &ValidRaftCluster) -> [(&'static str, &'static str, String); 2] {
+    let (hosts, origins) = (&valid.allowed_hosts, &valid.allowed_origins);
+    [
+        ("allowedHosts", "QUORATE_ALLOWED_HOSTS", hosts.join(",")),
+        (
+            "allowedOrigins",
+            "QUORATE_ALLOWED_ORIGINS",
+            origins.join(","),
+        ),
+    ]
 }

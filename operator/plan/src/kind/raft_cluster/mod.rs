@@ -4,6 +4,7 @@ mod config;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
+mod legacy;
 mod shape;
 mod try_next;
 mod validate;
@@ -11,11 +12,14 @@ mod validate;
 use jiff::Timestamp;
 use quorate_api::{RaftCluster, RaftClusterStatus, Status};
 use quorate_wire::GroupRequest;
+use serde_json::Value;
 
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{Alarm, Class};
-use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
+use crate::{
+    Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal, StoredObjects,
+};
 
 use shape::{GROUP, NAMES, PORTS};
 pub use shape::{POOL, RaftClusters};
@@ -37,6 +41,14 @@ impl Kind for RaftClusters {
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
 
+    fn names_of(resource: &RaftCluster) -> KindNames {
+        legacy::names_of(resource)
+    }
+
+    fn migrate(resource: &mut Value, objects: StoredObjects<'_>) {
+        legacy::detect(resource, objects);
+    }
+
     fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, Vec<Invalid>> {
         validate(resource, env)
     }
@@ -50,7 +62,7 @@ impl Kind for RaftClusters {
             binary: Self::BINARY,
             ports: PORTS.to_vec(),
             heeds_zones: false,
-            environment: Vec::new(),
+            environment: config::variables(valid),
             secrets: Vec::new(),
             config: config::lines(valid),
             live: None,

@@ -2,12 +2,13 @@
 
 use quorate_api::RaftCluster;
 
-use super::shape::{NAMES, POOL};
+use super::legacy::names_of;
+use super::shape::POOL;
 use crate::common::curl::curl;
 
 /// A write and a read, by curl.
 pub(super) fn try_next(resource: &RaftCluster, endpoint: &str) -> Vec<String> {
-    let (curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
+    let (curl, url) = curl(names_of(resource), POOL, &resource.metadata, endpoint);
     vec![
         format!("{curl} -X PUT --data 'hello' {url}/kv/greeting"),
         format!("{curl} {url}/kv/greeting"),

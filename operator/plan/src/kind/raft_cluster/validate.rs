@@ -4,7 +4,8 @@ use kube::core::Resource;
 use quorate_api as api;
 use quorate_api::RaftCluster;
 
-use super::shape::{NAMES, POOL};
+use super::legacy;
+use super::shape::POOL;
 use crate::common::canonical;
 use crate::common::check::{Checked, Faults};
 use crate::common::hosts::client_names;
@@ -22,6 +23,8 @@ pub struct ValidRaftCluster {
     pub(super) limits: Checked<api::RaftClusterLimits>,
     pub(super) allowed_hosts: Vec<String>,
     pub(super) allowed_origins: Vec<String>,
+    /// Whether the first release created it; see [`legacy`].
+    pub(super) is_legacy: bool,
 }
 
 /// The rules of the CRD.
@@ -47,7 +50,7 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         pods: &spec.pods,
         pod_overrides: spec.pod_overrides.as_ref(),
     };
-    let names = NAMES;
+    let names = legacy::names_of(resource);
     let basics = Basics::checked::<RaftCluster>(names, resource.meta(), &given, env, &mut faults);
     let mut allowed_hosts = client_names(&basics.owner, POOL, env);
     allowed_hosts.extend(canonical::set(&spec.allowed_hosts));
@@ -59,6 +62,7 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         limits: Checked::new(spec.limits.clone()),
         allowed_hosts,
         allowed_origins: canonical::set(&spec.allowed_origins),
+        is_legacy: legacy::is_legacy(resource),
     };
     faults.unless_any(valid)
 }

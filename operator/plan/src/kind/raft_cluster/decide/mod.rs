@@ -6,6 +6,7 @@ mod tests;
 use jiff::Timestamp;
 use quorate_api::{RaftCluster, RaftClusterMember, RaftClusterStatus};
 
+use super::legacy;
 use super::shape::{GROUP, RaftClusters};
 use crate::group::{self, Group, Lead};
 use crate::pool::{self, Census, Crew, Member, View};
@@ -31,7 +32,9 @@ pub(super) fn decide(
     );
     let group = Group::of(view, GROUP, old.and_then(|old| old.group.clone()));
     let deleting = resource.metadata.deletion_timestamp.is_some();
-    let round = pool::round(&[&group], deleting, || group::phases(&group));
+    let round = pool::round(&[&group], deleting, || {
+        group::phases(&group).and(legacy::remove_duplicates(resource, observed))
+    });
 
     let group = group.after(&round.step);
     let mut status = old.cloned().unwrap_or_default();

@@ -1,0 +1,223 @@
+//! RaftClusters created by the first release, whose object names have no kind tag (`demo`, not `demo-rcl`).
+//!
+//! Such a cluster keeps its names for life. They are in its claims, in the peer addresses of its raft configuration, in its
+//! certificates and in its clients' settings.
+
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use quorate_api::RaftCluster;
+use serde_json::{Value, json};
+
+use super::shape::{NAMES, POOL};
+use crate::common::names::{CLIENT, PEERS, ordinal, set_name};
+use crate::pool::{KindNames, Reason, Step, VOLUME};
+use crate::{Action, GROUP_MARK, OWNER_UID, Observed, StoredObjects};
+
+const LEGACY_NAMES: KindNames = KindNames { tag: "", ..NAMES };
+
+/// Whether the status says that the first release created it.
+pub(super) fn is_legacy(resource: &RaftCluster) -> bool {
+    let status = resource.status.as_ref();
+    status.is_some_and(|status| status.legacy_names)
+}
+
+/// The names of its objects.
+pub(super) fn names_of(resource: &RaftCluster) -> KindNames {
+    if is_legacy(resource) {
+        LEGACY_NAMES
+    } else {
+        NAMES
+    }
+}
+
+/// Sets `status.legacyNames` if the resource has a StatefulSet or claims without the tag. The objects decide, so a lost
+/// status loses nothing.
+pub(super) fn detect(resource: &mut Value, objects: StoredObjects<'_>) {
+    let text = |field: &str| resource["metadata"][field].as_str().unwrap_or_default();
+    let (name, uid) = (text("name"), text("uid"));
+    let untagged = set_name(name, LEGACY_NAMES, POOL);
+    let has_untagged = objects.stateful_sets.contains_key(&untagged)
+        || claims_of(objects, &untagged, uid).next().is_some();
+    if has_untagged && !has_tagged_group(objects, name, uid) {
+        resource["status"]["legacyNames"] = json!(true);
+    }
+}
+
+/// Deletes the tagged StatefulSet, pods and claims that the second release created beside those of a legacy cluster. Their
+/// members never joined the group, so they hold no data.
+pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> Step {
+    let objects = StoredObjects {
+        stateful_sets: &observed.stateful_sets,
+        claims: &observed.claims,
+    };
+    let Some((name, uid)) = name_and_uid(&resource.metadata) else {
+        return Step::default();
+    };
+    if !is_legacy(resource) || has_tagged_group(objects, &name, &uid) {
+        return Step::default();
+    }
+    let tagged = set_name(&name, NAMES, POOL);
+    if let Some(set) = observed.stateful_sets.get(&tagged) {
+        let Some((name, uid)) = not_deleted(&set.metadata) else {
+            return Step::default();
+        };
+        // The operator has no right to delete the other objects.
+        let message = format!(
+            "removing StatefulSet {tagged} with its pods and claims: it is an empty duplicate. Delete its other objects with: \
+             kubectl delete pdb/{tagged} netpol/{tagged} sa/{tagged} cm/{tagged}-config svc/{tagged}{PEERS} svc/{tagged}{CLIENT}"
+        );
+        let orphan = Step::acts([Action::OrphanSet { name, uid }]);
+        return orphan.and(Step::told(Reason::UPGRADING, message));
+    }
+    let pods = observed.pods.iter();
+    let pods = pods
+        .filter(|(pod, _)| ordinal(&tagged, pod).is_some())
+        .filter_map(|(_, pod)| not_deleted(&pod.metadata))
+        .map(|(name, uid)| Action::DeletePod { name, uid });
+    let claims = claims_of(objects, &tagged, &uid)
+        .filter_map(|claim| not_deleted(&claim.metadata))
+        .map(|(name, uid)| Action::DeleteClaim { name, uid });
+    Step::acts(pods.chain(claims))
+}
+
+/// Whether a member with a tagged name founded or joined the group: then the data is there.
+fn has_tagged_group(objects: StoredObjects<'_>, name: &str, uid: &str) -> bool {
+    claims_of(objects, &set_name(name, NAMES, POOL), uid).any(|claim| {
+        let annotations = claim.metadata.annotations.as_ref();
+        annotations.is_some_and(|annotations| annotations.contains_key(GROUP_MARK))
+    })
+}
+
+/// The claims that a StatefulSet of this name created for the resource with this UID.
+fn claims_of<'a>(
+    objects: StoredObjects<'a>,
+    set: &str,
+    uid: &'a str,
+) -> impl Iterator<Item = &'a PersistentVolumeClaim> + use<'a> {
+    let prefix = format!("{VOLUME}-{set}");
+    objects.claims.iter().filter_map(move |(name, claim)| {
+        let owner = claim.metadata.labels.as_ref()?.get(OWNER_UID)?;
+        (owner == uid && ordinal(&prefix, name).is_some()).then_some(claim)
+    })
+}
+
+fn name_and_uid(metadata: &ObjectMeta) -> Option<(String, String)> {
+    metadata.name.clone().zip(metadata.uid.clone())
+}
+
+/// The name and UID of an object whose deletion has not begun.
+fn not_deleted(metadata: &ObjectMeta) -> Option<(String, String)> {
+    name_and_uid(metadata).filter(|_| metadata.deletion_timestamp.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::RaftClusters;
+    use super::*;
+    use crate::{Desired, Env, Stage};
+
+    const UID: &str = "resource";
+
+    /// StatefulSets, pods, and claims with their owner's UID and whether their member is in the group.
+    fn observed(sets: &[&str], pods: &[&str], claims: &[(&str, &str, bool)]) -> Observed {
+        fn object<T: serde::de::DeserializeOwned>(name: &str, mut metadata: Value) -> (String, T) {
+            metadata["name"] = json!(name);
+            metadata["uid"] = json!(format!("uid-{name}"));
+            let object = serde_json::from_value(json!({ "metadata": metadata }));
+            (name.to_owned(), object.unwrap())
+        }
+        let claims = claims.iter().map(|(name, owner, in_group)| {
+            let annotations = in_group.then(|| json!({ GROUP_MARK: "1" }));
+            let metadata = json!({ "labels": { OWNER_UID: owner }, "annotations": annotations });
+            object(name, metadata)
+        });
+        Observed {
+            stateful_sets: sets.iter().map(|set| object(set, json!({}))).collect(),
+            pods: pods.iter().map(|pod| object(pod, json!({}))).collect(),
+            claims: claims.collect(),
+            ..Observed::default()
+        }
+    }
+
+    fn migrated(observed: &Observed) -> RaftCluster {
+        let mut resource = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster",
+            "metadata": { "name": "demo", "namespace": "default", "uid": UID }, "spec": {},
+        });
+        let objects = StoredObjects {
+            stateful_sets: &observed.stateful_sets,
+            claims: &observed.claims,
+        };
+        detect(&mut resource, objects);
+        serde_json::from_value(resource).unwrap()
+    }
+
+    #[test]
+    fn a_cluster_is_legacy_if_its_own_data_has_untagged_names() {
+        let (old, new) = ("data-demo-0", "data-demo-rcl-0");
+        for (sets, claims, expected) in [
+            (&[][..], &[][..], false),
+            (&["demo-rcl"], &[(new, UID, true)], false),
+            (&["demo"], &[], true),
+            (&[], &[(old, UID, true)], true),
+            (&[], &[(old, "a deleted resource", true)], false),
+            (&["demo-rcl"], &[(old, UID, true), (new, UID, false)], true),
+            (&["demo"], &[(old, UID, false), (new, UID, true)], false),
+        ] {
+            let resource = migrated(&observed(sets, &[], claims));
+            assert_eq!(is_legacy(&resource), expected, "{sets:?} {claims:?}");
+        }
+    }
+
+    #[test]
+    fn a_legacy_cluster_keeps_its_names_and_gets_a_file_that_the_first_release_accepts() {
+        let env = Env {
+            cluster_domain: "cluster.local".into(),
+            default_image: "member:1".into(),
+            operator_namespace: None,
+        };
+        let resource = migrated(&observed(&["demo"], &[], &[]));
+        let desired = Desired::<RaftClusters>::of(resource, &env).unwrap();
+        let pools = std::collections::BTreeMap::new();
+        let objects: Vec<_> = desired.build(&Stage { pools }).into_iter().collect();
+        let names: std::collections::BTreeSet<_> = objects.iter().map(|it| it.name()).collect();
+        assert_eq!(
+            names,
+            ["demo", "demo-client", "demo-config", "demo-peers"].into()
+        );
+        let text = serde_json::to_string(&objects).unwrap();
+        assert!(!text.contains("-rcl") && !text.contains("allowedHosts"));
+        assert!(text.contains(r#""QUORATE_ALLOWED_HOSTS","value":"demo-client,"#));
+    }
+
+    #[test]
+    fn only_empty_duplicates_are_removed_and_their_stateful_set_goes_first() {
+        let actions = |observed: &Observed| {
+            let step = remove_duplicates(&migrated(observed), observed);
+            let actions = step.actions.into_iter().map(|action| match action {
+                Action::OrphanSet { name, .. }
+                | Action::DeletePod { name, .. }
+                | Action::DeleteClaim { name, .. } => name,
+                other => panic!("{other:?}"),
+            });
+            actions.collect::<Vec<_>>()
+        };
+        let pods = ["demo-0", "demo-rcl-0"];
+        let claims = |in_group| {
+            [
+                ("data-demo-0", UID, true),
+                ("data-demo-rcl-0", UID, in_group),
+            ]
+        };
+        let both = ["demo", "demo-rcl"];
+        assert_eq!(
+            actions(&observed(&both, &pods, &claims(false))),
+            ["demo-rcl"]
+        );
+        assert_eq!(
+            actions(&observed(&["demo"], &pods, &claims(false))),
+            ["demo-rcl-0", "data-demo-rcl-0"]
+        );
+        assert!(actions(&observed(&both, &pods, &claims(true))).is_empty());
+    }
+}
