@@ -137,7 +137,7 @@ impl World {
     fn apply(&mut self, command: Bytes) -> Bytes {
         let before = self.group.map.clone();
         let mut map = Map::clone(&before);
-        let answer = Machine::run(&mut map, command);
+        let answer = Machine::run(&mut map, command).expect("a proposed command decodes");
         let now = self.now();
         self.trace.event(now, &[6, map.version], || {
             format!("the group has map {}: {}", map.version, told(&map))

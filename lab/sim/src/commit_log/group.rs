@@ -116,7 +116,7 @@ impl World {
     fn apply(&mut self, at: usize, commands: Bytes) -> Bytes {
         let before = Arc::clone(&self.group.state);
         let mut state = State::clone(&before);
-        let answer = Machine::run(&mut state, commands);
+        let answer = Machine::run(&mut state, commands).expect("a proposed command decodes");
         let now = self.now();
         self.trace.event(now, &[6, state.version as u64], || {
             format!("the group has state {}: {}", state.version, told(&state))

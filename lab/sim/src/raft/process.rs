@@ -283,6 +283,7 @@ impl Slot {
                 disk: &disk,
                 store: &store,
                 machine,
+                feature_level: quorate_group_core::FIRST_LEVEL,
                 group: GROUP,
             },
         )

@@ -71,7 +71,7 @@ impl Alone {
                 Effect::Propose {
                     ticket, commands, ..
                 } => {
-                    let answer = self.apply(commands).ok();
+                    let answer = self.apply(commands);
                     self.step(Input::State(Arc::clone(&self.state)), broker);
                     self.step(Input::Proposed { ticket, answer }, broker);
                 }
@@ -79,14 +79,14 @@ impl Alone {
         }
     }
 
-    /// What the disk does not take did not happen.
-    fn apply(&mut self, commands: Bytes) -> Result<Bytes, LogError> {
+    /// Returns `None` and changes nothing if the batch is undecodable or the write fails. The broker then retries or times out.
+    fn apply(&mut self, commands: Bytes) -> Option<Bytes> {
         let mut state = State::clone(&self.state);
-        let answer = Machine::run(&mut state, commands);
+        let answer = Machine::run(&mut state, commands).ok()?;
         if state.version != self.state.version {
-            document::write(&*self.disk, Path::new(inherited::AGREED), &state)?;
+            document::write(&*self.disk, Path::new(inherited::AGREED), &state).ok()?;
             self.state = Arc::new(state);
         }
-        Ok(answer)
+        Some(answer)
     }
 }

@@ -9,7 +9,7 @@ use quorate_store::{Batch, BatchWrite, StateError, StateStore};
 
 use crate::command::{Body, Command};
 use crate::keys::{self, Space};
-use crate::machine::{StateMachine, Txn};
+use crate::machine::{StateMachine, Txn, undecodable};
 use crate::meta::{Meta, damaged};
 use crate::overlay::Overlay;
 use crate::planted::planted;
@@ -24,10 +24,11 @@ pub(crate) struct Applied {
     pub outcomes: Vec<(Index, Term, Outcome)>,
 }
 
-/// Applies entries that follow what is applied; what is applied already is passed over.
+/// Applies entries that follow what is applied; what is applied already is passed over. After an error nothing is written.
 pub(crate) fn apply(
     store: &dyn StateStore,
     machine: &dyn StateMachine,
+    feature_level: u32,
     group: GroupId,
     entries: Vec<Entry>,
 ) -> Result<Applied, StateError> {
@@ -52,10 +53,17 @@ pub(crate) fn apply(
         let mut one = One {
             group,
             machine,
+            feature_level,
             meta: &mut meta,
             overlay: &mut overlay,
         };
-        if let Some(outcome) = one.apply(entry)? {
+        let outcome = one.apply(entry).map_err(|error| match error {
+            StateError::Unsupported(why) => StateError::Unsupported(format!(
+                "cannot apply the entry at log index {index} of group {group}: {why}"
+            )),
+            other => other,
+        })?;
+        if let Some(outcome) = outcome {
             outcomes.push((index, term, outcome));
         }
         meta.applied.index = index;
@@ -98,6 +106,8 @@ pub(crate) fn leavers(old: &Configuration, new: &Configuration) -> BTreeSet<Memb
 struct One<'t, 'b> {
     group: GroupId,
     machine: &'t dyn StateMachine,
+    /// The highest feature level that this build knows.
+    feature_level: u32,
     meta: &'t mut Meta,
     overlay: &'t mut Overlay<'b>,
 }
@@ -112,7 +122,17 @@ impl One<'_, '_> {
             }
             Payload::Command(bytes) => {
                 // Every member decodes alike, except one of an older version: it must stop rather than pass over.
-                let command = Command::decode(bytes).map_err(|error| damaged(self.group, error))?;
+                let command =
+                    Command::decode(bytes).map_err(|why| undecodable("the entry", why))?;
+                // A newer command may decode and still mean something else to this build.
+                if let Body::Write { level, .. } = command.body
+                    && level > self.feature_level
+                {
+                    return Err(StateError::Unsupported(format!(
+                        "the command requires feature level {level}, and this build knows {}",
+                        self.feature_level
+                    )));
+                }
                 Ok(Some(self.command(entry.index, command)?))
             }
         }

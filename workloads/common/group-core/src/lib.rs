@@ -5,6 +5,7 @@
 //! ```text
 //! identity = open_identity(&disk, cluster, name, drawn, data)?   // before the state store is opened: it may set old data aside
 //! Recovered { groups, log, .. } = recover(config, &identity, &disk, &store, now)?
+//! groups.set_machine(machine);
 //! loop {
 //!     groups.step(input, now, &mut effects);                // for all inputs at hand (Tick when groups.deadline() is due)
 //!     groups.flush(now, &mut effects);                      // once per round: at most one Effect::Log
@@ -27,6 +28,7 @@ mod codec;
 mod command;
 mod compaction;
 mod config;
+pub mod conformance;
 mod fitness;
 mod group;
 mod groups;
@@ -64,11 +66,12 @@ pub use codec::{decode_message, encode_message};
 pub use command::request_in;
 pub use config::Config;
 pub use fitness::{Ailment, Fitness};
+pub use group::FIRST_LEVEL;
 pub use groups::Groups;
 pub use identity::{Identity, IdentityError, open_identity};
 pub use io::*;
 pub use log_writer::LogWriter;
-pub use machine::{StateMachine, Txn, machine_prefix};
+pub use machine::{StateMachine, Txn, check_command, machine_prefix, undecodable};
 pub use message::*;
 pub use meta::read_state;
 #[cfg(feature = "planted-bugs")]

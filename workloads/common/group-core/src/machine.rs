@@ -1,19 +1,54 @@
 //! What a workload adds to a group: its state machine.
 
+use std::fmt::{Debug, Display};
+
 use bytes::Bytes;
 use quorate_store::StateError;
 
+use crate::ask::Refused;
 use crate::keys::{self, Space};
 use crate::overlay::Overlay;
 use crate::types::GroupId;
 
 /// A replicated state machine. Deterministic in the command alone: no clock, no randomness, no other state than
 /// the transaction's.
-pub trait StateMachine: Send + Sync + 'static {
+pub trait StateMachine: Debug + Send + Sync + 'static {
     /// Applies one command and answers it. The answer is kept for the session's retry, so keep it small.
-    /// `index` is the command's place in the log. An undecodable command must be answered, not panicked on.
+    /// `index` is the command's place in the log.
+    ///
+    /// A command or stored state that cannot be decoded completely is an [`undecodable`] error, which stops the member.
+    /// Skipping it would make this member diverge from those that run a newer version.
     fn apply(&self, txn: &mut Txn<'_, '_>, index: u64, command: Bytes)
     -> Result<Bytes, StateError>;
+
+    /// The feature level that a group must have reached before it accepts this command. Fails if [`Self::apply`] could
+    /// not decode the command. The default accepts any bytes at any level.
+    fn required_level(&self, _command: &Bytes) -> Result<u32, StateError> {
+        Ok(0)
+    }
+}
+
+/// The error for a command or stored state that this build cannot decode.
+pub fn undecodable(what: &str, why: impl Display) -> StateError {
+    StateError::Unsupported(format!("{what} cannot be decoded ({why})"))
+}
+
+/// The gate in front of the log: returns the command's required level, or refuses a command that is undecodable or above
+/// `group_level`. Once committed, such a command would stop members.
+pub fn check_command(
+    machine: &dyn StateMachine,
+    command: &Bytes,
+    group_level: u32,
+) -> Result<u32, Refused> {
+    match machine.required_level(command) {
+        Ok(needed) if needed <= group_level => Ok(needed),
+        Ok(needed) => Err(Refused::TooNew {
+            needed,
+            level: group_level,
+        }),
+        Err(StateError::Unsupported(why)) => Err(Refused::OutOfService(why)),
+        Err(error) => Err(Refused::OutOfService(error.to_string())),
+    }
 }
 
 /// The machine's own part of the group's state, reading its own writes. Everything written through it lands in

@@ -2,6 +2,7 @@
 //! messages.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use quorate_raft::{Contact, Index, LogStart, MemberId, Now, Ticket, WriteId};
 
@@ -9,6 +10,7 @@ use crate::ask::{Refused, Reply};
 use crate::config::Config;
 use crate::fitness::Watch;
 use crate::io::Effect;
+use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
 use crate::record::Record;
 use crate::types::GroupId;
@@ -21,6 +23,8 @@ const MAX_HEARD: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub config: Config,
+    /// Checks commands before they are proposed.
+    pub machine: Option<Arc<dyn StateMachine>>,
     pub id: MemberId,
     pub fitness: Watch,
     pub load: Load,
@@ -49,6 +53,7 @@ impl Shared {
         let next_mark = fastrand::Rng::with_seed(config.seed ^ id.0).u64(..) >> 1;
         Self {
             config,
+            machine: None,
             id,
             fitness: Watch::default(),
             load: Load::default(),

@@ -22,6 +22,8 @@ pub struct Context<'a> {
     pub store: &'a dyn StateStore,
     /// The group's state machine.
     pub machine: &'a dyn StateMachine,
+    /// The highest feature level that this build knows.
+    pub feature_level: u32,
     /// The group.
     pub group: GroupId,
 }
@@ -30,20 +32,26 @@ pub struct Context<'a> {
 pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
     let (kind, disk, group) = (task.kind(), &**context.disk, context.group);
     let done = match task {
-        Task::Apply(entries) => apply(context.store, context.machine, group, entries)
-            .map(|applied| {
-                let Applied {
-                    index,
-                    level,
-                    outcomes,
-                } = applied;
-                TaskResult::Applied {
-                    index,
-                    level,
-                    outcomes,
-                }
-            })
-            .map_err(SnapshotError::from),
+        Task::Apply(entries) => apply(
+            context.store,
+            context.machine,
+            context.feature_level,
+            group,
+            entries,
+        )
+        .map(|applied| {
+            let Applied {
+                index,
+                level,
+                outcomes,
+            } = applied;
+            TaskResult::Applied {
+                index,
+                level,
+                outcomes,
+            }
+        })
+        .map_err(SnapshotError::from),
         Task::Flush { applied } => context
             .store
             .flush()
@@ -104,6 +112,7 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
 fn state_failed(error: &StateError) -> TaskResult {
     match error {
         StateError::Io(_) => TaskResult::Unusable(error.to_string()),
+        StateError::Unsupported(_) => TaskResult::Unsupported(error.to_string()),
         StateError::Corrupt(_) => TaskResult::Fatal(error.to_string()),
     }
 }

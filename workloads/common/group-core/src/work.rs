@@ -200,4 +200,6 @@ pub enum TaskResult {
     /// The disk refused what the state cannot do without (it is full, say), which tells nothing of what is on it: the
     /// process must end, and a new one sees.
     Unusable(String),
+    /// This build does not understand a committed entry or the stored state. The process must end; the data is intact.
+    Unsupported(String),
 }

@@ -54,6 +54,14 @@ impl Handle {
     }
 }
 
+impl GroupHandle {
+    /// Reports that the machine's state could not be read. State that this build does not understand ends the member with
+    /// [`crate::Fatal::Unsupported`]; any other error marks it as damaged.
+    pub fn read_failed(&self, error: &StateError) {
+        self.groups.read_failed(error);
+    }
+}
+
 impl GroupAccess for GroupHandle {
     fn id(&self) -> GroupId {
         self.id

@@ -21,6 +21,9 @@ pub enum Fatal {
         "the group was raised to feature level {0}, which this build does not know: start a later version"
     )]
     Older(u32),
+    /// This build does not understand a committed entry or the stored state. The text names the cause and the next step.
+    #[error("{0}")]
+    Unsupported(String),
     /// A write was asked for although the log was found damaged.
     #[error("the log is damaged, and yet a write was asked for")]
     NoLog,

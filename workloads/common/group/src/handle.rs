@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 use quorate_group_core::{GroupId, Input, Refused, Reply, Request};
 use quorate_node::trace::{self, TraceContext};
 use quorate_raft::Now;
-use quorate_store::StateStore;
+use quorate_store::{StateError, StateStore};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
 use crate::budget::{Budget, Share};
 use crate::events::{Event, Events};
+use crate::fatal::Fatal;
 use crate::spans::outcome;
 use crate::status::GroupsStatus;
 
@@ -102,6 +103,15 @@ impl Handle {
     /// Says that [`Handle::store`] is damaged: the member takes part in nothing any more, and is to be replaced.
     pub fn damaged(&self, why: String) {
         self.events.send(Event::Input(Input::Damaged(why)));
+    }
+
+    /// See [`crate::GroupHandle::read_failed`].
+    pub(crate) fn read_failed(&self, error: &StateError) {
+        let why = error.to_string();
+        match error {
+            StateError::Unsupported(_) => self.events.send(Event::Fatal(Fatal::Unsupported(why))),
+            StateError::Io(_) | StateError::Corrupt(_) => self.damaged(why),
+        }
     }
 
     /// The latest status; at most about 100 ms old.

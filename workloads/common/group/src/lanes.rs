@@ -38,6 +38,7 @@ impl Workbench {
             disk: &self.disk,
             store: &*self.store,
             machine: &*self.machine,
+            feature_level: self.feature_level,
             group,
         };
         let result = run(task, &context);
@@ -48,6 +49,11 @@ impl Workbench {
             }
             TaskResult::Unusable(why) => {
                 return self.events.send(Event::Fatal(Fatal::State(why.clone())));
+            }
+            TaskResult::Unsupported(why) => {
+                return self
+                    .events
+                    .send(Event::Fatal(Fatal::Unsupported(why.clone())));
             }
             TaskResult::Applied { level, .. } | TaskResult::Installed { level, .. }
                 if *level > self.feature_level =>

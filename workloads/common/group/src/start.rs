@@ -91,7 +91,8 @@ pub async fn start(
 ) -> Result<(Handle, Running), StartError> {
     let metrics = Arc::new(Metrics::new(registry)?);
     let origin = Instant::now();
-    let recovered = read(options.core.clone(), disks.clone(), origin).await?;
+    let mut recovered = read(options.core.clone(), disks.clone(), origin).await?;
+    recovered.groups.set_machine(Arc::clone(&machine));
     if let Some(torn) = &recovered.torn {
         tracing::info!(
             bytes = torn.bytes,

@@ -30,6 +30,11 @@ pub enum StateError {
     /// What is on the disk cannot be trusted.
     #[error("state store is damaged: {0}")]
     Corrupt(String),
+    /// The data passed its checksums, but this build does not understand it. This is not damage: a newer build can use it.
+    #[error(
+        "{0}; a newer version probably wrote it. The data is not damaged: keep the volume and run the newer version"
+    )]
+    Unsupported(String),
 }
 
 /// Something to read from: the store itself, or a frozen view of it.

@@ -61,6 +61,7 @@ pub async fn run(
             Some(layout) = ends.wants.recv() => inputs.push(Input::Want(layout)),
             Some(done) = under_way.join_next() => inputs.extend(done.into_iter().flatten()),
             Ok(()) = status.changed() => {
+                inputs.extend(group.status().map(|status| Input::Level(status.level)));
                 inputs.push(Input::Leader(leader(&group)));
                 inputs.extend(applied(&group).map(Input::Map));
             }
@@ -75,7 +76,7 @@ fn applied(group: &GroupHandle) -> Option<Arc<Map>> {
     match read_map(&*view, group.id()) {
         Ok(map) => Some(Arc::new(map)),
         Err(error) => {
-            group.damaged(error.to_string());
+            group.read_failed(&error);
             None
         }
     }

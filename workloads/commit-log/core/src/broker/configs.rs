@@ -5,7 +5,7 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use super::serve::{Serve, once};
-use super::topics::{refusal, too_late};
+use super::topics::{check_lengths, refusal, too_late};
 use super::{Broker, offsets};
 use crate::Millis;
 use crate::clients::Call;
@@ -217,6 +217,7 @@ impl Broker {
         settings: Vec<NewSetting>,
         replaces: bool,
     ) -> Result<Alter, Refusal> {
+        check_lengths(&settings)?;
         let mut alter = Alter {
             topic: topic.id,
             settings,

@@ -78,6 +78,7 @@ impl Broker {
             let why = "who keeps what is this cluster's to say";
             return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
         }
+        check_lengths(&topic.settings)?;
         let known = self.settings.topic.with(&topic.settings);
         known.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
         Ok(())
@@ -167,6 +168,20 @@ impl Serve for DeleteTopicsRequest {
         broker.ask(deletions, now, Box::new(then));
         None
     }
+}
+
+/// Refuses settings that the metadata log cannot hold: its strings have a 16-bit length, unlike those of flexible requests.
+pub fn check_lengths(settings: &[NewSetting]) -> Result<(), (ErrorCode, String)> {
+    const MAX_BYTES: usize = i16::MAX as usize;
+    let fits = |text: &String| text.len() <= MAX_BYTES;
+    if settings
+        .iter()
+        .all(|one| fits(&one.name) && one.value.iter().all(fits))
+    {
+        return Ok(());
+    }
+    let why = format!("the name or value of a config is longer than {MAX_BYTES} bytes");
+    Err((ErrorCode::INVALID_CONFIG, why))
 }
 
 /// What the controller was not asked for, and why.

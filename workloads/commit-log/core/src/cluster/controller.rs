@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::machine::Machine;
 use super::message::{Answer, Ask, Controls, Envelope, Message};
-use super::state::{Command, Outcome, Presence, State};
+use super::state::{Command, Outcome, Presence, State, level_of};
 
 /// So many commands are applied together.
 const MOST_AT_ONCE: usize = 4096;
@@ -295,11 +295,6 @@ impl Controller {
     }
 }
 
-/// What brokers must know that apply these.
-fn level_of(commands: &[Command]) -> u32 {
-    commands.iter().map(Command::level).max().unwrap_or(0)
-}
-
 fn send(to: i32, message: Message, out: &mut Vec<Effect>) {
     out.push(Effect::Send { to, message });
 }
@@ -359,7 +354,7 @@ mod tests {
                     Effect::Propose {
                         ticket, commands, ..
                     } => {
-                        let answer = Some(Machine::run(&mut self.state, commands));
+                        let answer = Some(Machine::run(&mut self.state, commands).unwrap());
                         self.take(Input::State(Arc::new(self.state.clone())));
                         self.take(Input::Proposed { ticket, answer });
                     }

@@ -66,7 +66,7 @@ fn applied(group: &GroupHandle) -> Option<Arc<State>> {
     match read_state(&*view, group.id()) {
         Ok(state) => Some(Arc::new(state)),
         Err(error) => {
-            group.damaged(error.to_string());
+            group.read_failed(&error);
             None
         }
     }

@@ -6,6 +6,7 @@ use quorate_raft::{Change, Index, Input as CoreInput, MemberId, Role, Ticket};
 use super::Group;
 use crate::ask::{Refused, Reply, Request};
 use crate::command::{Body, Command};
+use crate::machine::check_command;
 use crate::message::PeerBody;
 use crate::planted::planted;
 use crate::requests::{Copy, Kind, Origin};
@@ -71,6 +72,7 @@ impl Group {
         body: Body,
         round: &mut Round<'_>,
     ) -> Result<(), Refused> {
+        let body = self.checked(body, round)?;
         if self.raft.role() == Role::Leader {
             self.check_room(round)?;
             return self.propose(Origin::Client(ticket), body, round);
@@ -135,7 +137,18 @@ impl Group {
         let command = Command::decode(command).map_err(|error| {
             Refused::OutOfService(format!("the forwarded command cannot be taken: {error}"))
         })?;
-        self.propose(Origin::Member { from, id }, command.body, round)
+        let body = self.checked(command.body, round)?;
+        self.propose(Origin::Member { from, id }, body, round)
+    }
+
+    /// Has the machine check a write, and records the required level in it for the leader and for those that apply it.
+    fn checked(&self, mut body: Body, round: &Round<'_>) -> Result<Body, Refused> {
+        if let Body::Write { command, level, .. } = &mut body
+            && let Some(machine) = &round.shared.machine
+        {
+            *level = check_command(&**machine, command, self.level)?.max(*level);
+        }
+        Ok(body)
     }
 
     /// A leader takes nothing that its own disk, or those of a quorum, have no room for: what is in the log is written by

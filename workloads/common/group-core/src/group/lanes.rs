@@ -115,7 +115,9 @@ impl Group {
             }
             TaskResult::Removed | TaskResult::StoodAside | TaskResult::NotSetAside(_) => {}
             TaskResult::Failed { task, why } => self.failed(task, &why, round),
-            TaskResult::Fatal(why) | TaskResult::Unusable(why) => return Err(why),
+            TaskResult::Fatal(why) | TaskResult::Unusable(why) | TaskResult::Unsupported(why) => {
+                return Err(why);
+            }
         }
         Ok(())
     }

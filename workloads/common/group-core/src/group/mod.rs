@@ -27,7 +27,7 @@ use crate::snapshot_send::Sender;
 use handover::Handovers;
 
 /// The feature level of a group that was never raised.
-pub(crate) const FIRST_LEVEL: u32 = 1;
+pub const FIRST_LEVEL: u32 = 1;
 
 /// What a group begins with.
 pub(crate) struct Start {

@@ -6,6 +6,7 @@ mod bootstrap;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use quorate_raft::{Body, Index, MemberId, Now, Raft, Restored, Ticket, WriteId};
 
@@ -15,6 +16,7 @@ use crate::config::Config;
 use crate::group::{Group, Start};
 use crate::io::{Durable, Effect, Input};
 use crate::log_index::LogIndex;
+use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
 use crate::record::Record;
 use crate::round::{Round, Shared};
@@ -90,6 +92,11 @@ impl Groups {
         let mut groups = Self::new(config, id, BTreeMap::new(), LogIndex::default());
         groups.damage = Some(why);
         groups
+    }
+
+    /// From now on every write, local or forwarded, must pass [`crate::check_command`] with this machine.
+    pub fn set_machine(&mut self, machine: Arc<dyn StateMachine>) {
+        self.shared.machine = Some(machine);
     }
 
     /// Takes one input in. `out` only grows.

@@ -17,6 +17,7 @@ pub const CLUSTER: &str = "cluster";
 const STEP: Duration = Duration::from_millis(5);
 
 /// Adds numbers: `add KEY N` answers the new sum; `fill KEY N` sets a value of N bytes.
+#[derive(Debug)]
 pub struct Adder;
 
 impl StateMachine for Adder {
@@ -59,6 +60,7 @@ pub struct Member {
 
 pub struct Running {
     pub groups: Groups,
+    feature_level: u32,
     /// As it was when [`Effect::Changed`] came last.
     shown: Shown,
     pub log: Option<LogWriter>,
@@ -166,11 +168,13 @@ impl Net {
         let mut config = Config::new(member.contact(), member.lives ^ drawn.0);
         config.segment_bytes = 16 << 10;
         configure(&mut config);
+        let feature_level = config.feature_level;
         let Recovered { groups, log, .. } =
             recover(config, &member.identity, &disk, &member.store, now).unwrap();
         member.running = Some(Running {
             shown: Shown::of(&groups),
             groups,
+            feature_level,
             log,
             appended: 0,
             durable: 0,
@@ -433,6 +437,7 @@ impl Net {
             disk: &disk,
             store: &member.store,
             machine: &Adder,
+            feature_level: running.feature_level,
             group,
         };
         let result = run(task, &context);

@@ -117,6 +117,7 @@ fn a_disk_that_refuses_is_no_damage() {
         disk: &disk,
         store: &full,
         machine: &Adder,
+        feature_level: FIRST_LEVEL,
         group: GROUP,
     };
     for task in [Task::Apply(vec![]), Task::Flush { applied: 1 }] {
@@ -144,6 +145,7 @@ fn crash_at(net: &mut Net, point: u32) -> Crash {
         disk: &seam,
         store: &failing,
         machine: &Adder,
+        feature_level: FIRST_LEVEL,
         group: GROUP,
     };
     let result = run(
@@ -206,6 +208,7 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
         disk: &seam,
         store: &store,
         machine: &Adder,
+        feature_level: FIRST_LEVEL,
         group: GROUP,
     };
     assert!(matches!(
@@ -221,6 +224,7 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
         disk: &from,
         store: &net.members["a"].store,
         machine: &Adder,
+        feature_level: FIRST_LEVEL,
         group: GROUP,
     };
     let TaskResult::SnapshotTaken(file) = run(Task::TakeSnapshot, &source) else {
@@ -270,6 +274,7 @@ fn an_installation_that_cannot_be_finished_leaves_the_state_as_it_finds_it() {
         disk: &seam,
         store: &failing,
         machine: &Adder,
+        feature_level: FIRST_LEVEL,
         group: GROUP,
     };
     let size = file.size;
@@ -298,6 +303,7 @@ fn a_damaged_part_is_thrown_away_and_the_old_state_stands() {
         disk: &seam,
         store: &store,
         machine: &Adder,
+        feature_level: FIRST_LEVEL,
         group: GROUP,
     };
     let bad = SnapshotFile {

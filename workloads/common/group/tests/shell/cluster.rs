@@ -11,7 +11,7 @@ use prometheus::Registry;
 use quorate_group::{Disks, GroupsStatus, Handle, Options, Running, start};
 use quorate_group_core::{
     Config, GroupId, Outcome, Refused, Reply, Request, StateMachine, Txn, Write, machine_prefix,
-    open_identity, read_state,
+    open_identity, read_state, undecodable,
 };
 use quorate_node::resolve::Resolver;
 use quorate_raft::{Change, Contact, MemberId};
@@ -27,7 +27,11 @@ pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const GROUP: GroupId = 1;
 
 /// `KEY=VALUE` puts; the answer is what the value was before.
-struct Map;
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Map {
+    /// Stands for an older version, which cannot decode commands that start with `new`.
+    pub is_old: bool,
+}
 
 impl StateMachine for Map {
     fn apply(
@@ -36,6 +40,7 @@ impl StateMachine for Map {
         _index: u64,
         command: Bytes,
     ) -> Result<Bytes, StateError> {
+        self.required_level(&command)?;
         let Some(at) = command.iter().position(|byte| *byte == b'=') else {
             return Ok(Bytes::from_static(b"?"));
         };
@@ -43,6 +48,13 @@ impl StateMachine for Map {
         let before = txn.get(key)?.unwrap_or_default();
         txn.put(key, Bytes::copy_from_slice(value));
         Ok(before)
+    }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        if self.is_old && command.starts_with(b"new") {
+            return Err(undecodable("the command", "unknown variant"));
+        }
+        Ok(if command.starts_with(b"gated") { 2 } else { 0 })
     }
 }
 
@@ -61,6 +73,8 @@ pub struct Member {
     pub owner: String,
     pub dir: PathBuf,
     pub store: MapStore,
+    /// Used from the next start on.
+    pub machine: Map,
     pub live: Option<Live>,
 }
 
@@ -118,6 +132,7 @@ impl Cluster {
             contact,
             dir,
             store: MapStore::default(),
+            machine: Map::default(),
             live: None,
         });
         self.revive(self.members.len() - 1).await;
@@ -265,7 +280,7 @@ impl Member {
             identity,
             store,
         };
-        let (handle, running) = start(options, disks, Arc::new(Map), listener, &registry)
+        let (handle, running) = start(options, disks, Arc::new(self.machine), listener, &registry)
             .await
             .unwrap();
         self.live = Some(Live {

@@ -8,3 +8,4 @@ mod lifecycle;
 mod many_groups;
 mod strangers;
 mod traces;
+mod versions;

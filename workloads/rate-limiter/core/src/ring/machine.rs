@@ -1,7 +1,7 @@
 //! What a raft group of the members agrees on: the ring, and the rules.
 
 use bytes::Bytes;
-use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix};
+use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
 use quorate_store::{Read, StateError};
 
 use super::{Command, Ring};
@@ -24,16 +24,15 @@ impl Machine {
 
 impl StateMachine for Machine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
-        // One that another version wrote is passed over by all alike.
-        match serde_json::from_slice(&command) {
-            Ok(Command::Rules { version, text }) => {
+        match decode(&command)? {
+            Command::Rules { version, text } => {
                 let known = rules_in(txn.get(RULES)?)?;
                 if known.is_none_or(|(known, _)| known < version) {
                     let stored = [&version.to_be_bytes()[..], text.as_bytes()].concat();
                     txn.put(RULES, stored.into());
                 }
             }
-            Ok(command) => {
+            command => {
                 let mut ring = ring_in(txn.get(RING)?)?;
                 if ring.apply(command) {
                     let bytes = serde_json::to_vec(&ring);
@@ -41,18 +40,24 @@ impl StateMachine for Machine {
                     txn.put(RING, bytes.into());
                 }
             }
-            Err(_) => {}
         }
         Ok(Bytes::new())
     }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        Ok(decode(command)?.level())
+    }
+}
+
+fn decode(bytes: &[u8]) -> Result<Command, StateError> {
+    serde_json::from_slice(bytes).map_err(|why| undecodable("the command", why))
 }
 
 fn ring_in(bytes: Option<Bytes>) -> Result<Ring, StateError> {
     let Some(bytes) = bytes else {
         return Ok(Ring::default());
     };
-    serde_json::from_slice(&bytes)
-        .map_err(|error| StateError::Corrupt(format!("the ring cannot be read: {error}")))
+    serde_json::from_slice(&bytes).map_err(|why| undecodable("the stored ring", why))
 }
 
 fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
@@ -60,7 +65,7 @@ fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
         return Ok(None);
     };
     if text.len() < 8 {
-        return Err(StateError::Corrupt("the rules have no version".to_owned()));
+        return Err(undecodable("the stored rule set", "it has no version"));
     }
     let version = text.split_to(8);
     let version = version
@@ -72,7 +77,7 @@ fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
 /// The ring in a group's state.
 ///
 /// # Errors
-/// When the state is damaged.
+/// When the state is damaged or cannot be decoded.
 pub fn read_ring(read: &dyn Read, group: GroupId) -> Result<Ring, StateError> {
     ring_in(read.get(&[&machine_prefix(group)[..], RING].concat())?)
 }
@@ -80,7 +85,52 @@ pub fn read_ring(read: &dyn Read, group: GroupId) -> Result<Ring, StateError> {
 /// The rules in a group's state, behind their version; none before anybody told it of some.
 ///
 /// # Errors
-/// When the state is damaged.
+/// When the state is damaged or cannot be decoded.
 pub fn read_rules(read: &dyn Read, group: GroupId) -> Result<Option<(u64, Bytes)>, StateError> {
     rules_in(read.get(&[&machine_prefix(group)[..], RULES].concat())?)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_group_core::conformance::{assert_stops_at_command, assert_stops_at_state};
+    use quorate_group_core::{FIRST_LEVEL, Refused, check_command};
+
+    use super::*;
+
+    /// Commands as released versions write them.
+    const JOIN: &str = r#"{"Join":{"id":{"name":"a-0","incarnation":1},"replaces":null}}"#;
+    const LEAVE: &str = r#"{"Leave":{"name":"a-0","incarnation":1}}"#;
+    const SET_RULES: &str = r#"{"Rules":{"version":1,"text":""}}"#;
+
+    #[test]
+    fn an_undecodable_command_stops_the_machine() {
+        for unknown in [
+            r#"{"Drain":{"name":"a-0"}}"#,
+            r#"{"Rules":{"version":1,"text":"","dryRun":true}}"#,
+            r#"{"Leave":{"name":"a-0","incarnation":1,"zone":"z"}}"#,
+            r#"{"Rules":{"version":1,"text":""}}{}"#,
+            "",
+        ] {
+            assert_stops_at_command(&Machine, &JOIN.into(), &unknown.into());
+        }
+    }
+
+    #[test]
+    fn undecodable_state_stops_the_machine() {
+        let newer = r#"{"version":1,"members":{},"weights":{}}"#;
+        assert_stops_at_state(&Machine, &JOIN.into(), RING, newer.into());
+        assert_stops_at_state(&Machine, &SET_RULES.into(), RULES, "short".into());
+    }
+
+    #[test]
+    fn a_command_above_the_feature_level_is_refused() {
+        for command in [JOIN, LEAVE, SET_RULES].map(Bytes::from) {
+            let refused = Refused::TooNew {
+                needed: 1,
+                level: 0,
+            };
+            assert_eq!(check_command(&Machine, &command, 0), Err(refused));
+            assert_eq!(check_command(&Machine, &command, FIRST_LEVEL), Ok(1));
+        }
+    }
 }

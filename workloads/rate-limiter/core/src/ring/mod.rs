@@ -51,6 +51,7 @@ pub fn secret(cluster: &str) -> (u64, u64) {
 
 /// A process: what it counted begins and ends with it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Id {
     /// The pod's name.
     pub name: String,
@@ -60,6 +61,7 @@ pub struct Id {
 
 /// Who takes part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Ring {
     /// Rises with every change.
     pub version: u64,
@@ -69,6 +71,7 @@ pub struct Ring {
 
 /// A change. Whoever proposes one needs to know nothing for certain: that no two decide does not rest on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub enum Command {
     /// A process takes part, in the place of the one that it knows under its name.
     Join {
@@ -86,6 +89,17 @@ pub enum Command {
         /// All of them.
         text: String,
     },
+}
+
+impl Command {
+    /// The feature level that the group must have reached before it accepts this. A new variant, field or meaning takes the
+    /// next level, and the server's `FEATURE_LEVEL` rises with it.
+    #[must_use]
+    pub fn level(&self) -> u32 {
+        match self {
+            Self::Join { .. } | Self::Leave(_) | Self::Rules { .. } => 1,
+        }
+    }
 }
 
 /// Roots of one slot have one owner. With so many each of a hundred members has about as much to do.

@@ -82,7 +82,7 @@ pub(super) async fn read(group: &GroupHandle) -> Option<(Ring, Option<(u64, Byte
         let view = group.view().ok()??;
         let ring = read_ring(&*view, group.id());
         let both = ring.and_then(|ring| Ok((ring, read_rules(&*view, group.id())?)));
-        both.map_err(|error| group.damaged(error.to_string())).ok()
+        both.map_err(|error| group.read_failed(&error)).ok()
     })
 }
 

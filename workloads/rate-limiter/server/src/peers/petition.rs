@@ -28,11 +28,27 @@ pub(super) const KIND: u8 = b'{';
 const PATIENCE: Duration = Duration::from_millis(500);
 
 #[derive(Serialize, Deserialize)]
-struct Petition {
+struct Petition<Wish = Command> {
     from: Id,
     /// The version of the group's rules that it has.
     rules: Option<u64>,
-    wishes: Vec<Command>,
+    wishes: Vec<Wish>,
+}
+
+impl Petition {
+    /// Decodes a request and drops the commands that this build does not know. They are above the group's feature level, so
+    /// they must not be proposed; but the newer member that sent them still needs its answer to renew its lease.
+    fn decode(frame: &[u8]) -> serde_json::Result<Self> {
+        let raw: Petition<serde_json::Value> = serde_json::from_slice(frame)?;
+        let wishes = raw.wishes.into_iter();
+        Ok(Self {
+            from: raw.from,
+            rules: raw.rules,
+            wishes: wishes
+                .filter_map(|wish| serde_json::from_value(wish).ok())
+                .collect(),
+        })
+    }
 }
 
 /// What a voter has read.
@@ -107,7 +123,7 @@ impl Peers {
 
     /// What a voter answers to one.
     pub(super) async fn answer_petition(&self, frame: &[u8]) -> io::Result<Bytes> {
-        let shown = self.show(serde_json::from_slice(frame)?).await;
+        let shown = self.show(Petition::decode(frame)?).await;
         Ok(serde_json::to_vec(&shown)?.into())
     }
 
@@ -137,5 +153,21 @@ impl Peers {
         let rules = rules.filter(|(version, _)| Some(*version) != petition.rules);
         let rules = rules.map(|(version, text)| (version, String::from_utf8_lossy(&text).into()));
         Some(Shown { ring, rules, leads })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_undecodable_command_of_a_non_voter_is_not_proposed() {
+        let frame = br#"{"from":{"name":"a-5","incarnation":1},"rules":null,"wishes":[
+            {"Drain":{}},
+            {"Rules":{"version":1,"text":"","dryRun":true}},
+            {"Leave":{"name":"a-5","incarnation":1}}
+        ]}"#;
+        let petition = Petition::decode(frame).unwrap();
+        assert_eq!(petition.wishes, [Command::Leave(petition.from)]);
     }
 }

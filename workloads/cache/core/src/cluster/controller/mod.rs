@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_group_core::FIRST_LEVEL;
 
 use self::succession::Succession;
 use super::bus::{Ask, Message, Position, Tell};
@@ -31,6 +32,8 @@ pub enum Input {
     Tick,
     /// The group's leader, as the member beside it knows.
     Leader(Option<Name>),
+    /// The group's feature level, as the local member has applied it.
+    Level(u32),
     /// The map as the member beside it has it now.
     Map(Arc<Map>),
     /// A node asks something.
@@ -122,6 +125,8 @@ pub struct Controller {
     id: Id,
     settings: Settings,
     leader: Option<Name>,
+    /// The group's feature level.
+    level: u32,
     map: Arc<Map>,
     /// The latest of its attempts to reign: those before count as somebody else's.
     token: u64,
@@ -149,6 +154,7 @@ impl Controller {
             id,
             settings,
             leader: None,
+            level: FIRST_LEVEL,
             map: Arc::default(),
             token: 0,
             reign: None,
@@ -170,6 +176,7 @@ impl Controller {
         match input {
             Input::Tick => {}
             Input::Leader(leader) => self.leader = leader,
+            Input::Level(level) => self.level = level,
             Input::Map(map) => self.learn(map, now, out),
             Input::Ask { from, ask } => self.asked(from, ask, now, out),
             Input::Read { round, map } => self.read(round, map, now, out),
@@ -415,6 +422,8 @@ impl Controller {
                 self.balance(reign, &mut commands);
             }
         }
+        // The group would refuse the whole batch for one command above its level.
+        commands.retain(|command| command.level() <= self.level);
         if commands.is_empty() {
             return;
         }

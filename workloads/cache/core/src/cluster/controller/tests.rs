@@ -75,7 +75,8 @@ impl Scene {
                     }
                     Effect::Read { round } => self.reads.push(round),
                     Effect::Propose { ticket, command } => {
-                        let outcome = Outcome::Applied(Machine::run(&mut self.map, command));
+                        let outcome =
+                            Outcome::Applied(Machine::run(&mut self.map, command).unwrap());
                         inputs.push(Input::Map(Arc::new(self.map.clone())));
                         inputs.push(Input::Proposed { ticket, outcome });
                     }
@@ -244,4 +245,18 @@ fn a_dead_primarys_wish_to_go_on_alone_does_not_empty_its_shard() {
         (scene.primary(), scene.map.shards[0].emptied),
         (Some("b"), 1)
     );
+}
+
+#[test]
+fn a_command_above_the_feature_level_is_not_proposed() {
+    let mut scene = Scene::new();
+    for (level, is_registered) in [(0, false), (FIRST_LEVEL, true)] {
+        scene.step(Input::Level(level));
+        let register = Ask::Register {
+            replaces: None,
+            contact: Contact::default(),
+        };
+        scene.ask("c", register);
+        assert_eq!(scene.map.nodes.contains_key("c"), is_registered);
+    }
 }

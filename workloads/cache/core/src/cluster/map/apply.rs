@@ -129,6 +129,27 @@ wire!(enum Command {
     12 Want { reign, layout },
 });
 
+impl Command {
+    /// The feature level that the group must have reached before this is proposed. A new variant, field or meaning takes the
+    /// next level, and the server's `FEATURE_LEVEL` rises with it.
+    pub fn level(&self) -> u32 {
+        match self {
+            Self::Reign { .. }
+            | Self::Register { .. }
+            | Self::Want { .. }
+            | Self::Forget { .. }
+            | Self::Found { .. }
+            | Self::Place { .. }
+            | Self::Promote { .. }
+            | Self::Sync { .. }
+            | Self::Grow { .. }
+            | Self::Shrink { .. }
+            | Self::Give { .. }
+            | Self::Hand { .. } => 1,
+        }
+    }
+}
+
 impl Map {
     /// Applies a command; whether it changed anything.
     pub fn apply(&mut self, command: Command) -> bool {

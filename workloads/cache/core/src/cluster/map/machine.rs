@@ -1,11 +1,11 @@
 //! The map as the state machine of a raft group.
 
 use bytes::Bytes;
-use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix};
+use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
 use quorate_store::{Read, StateError};
 
 use super::{Command, Map};
-use crate::cluster::wire::{Malformed, decode, encode};
+use crate::cluster::wire::{decode, encode};
 
 const MAP: &[u8] = b"map";
 
@@ -19,13 +19,12 @@ impl Machine {
         encode(&commands)
     }
 
-    /// What a member that has the map answers.
-    pub fn run(map: &mut Map, commands: Bytes) -> Bytes {
-        // Written by another version: passed over by all alike.
-        for command in decode::<Vec<Command>>(commands).unwrap_or_default() {
+    /// Applies an encoded batch and returns the answer. An undecodable batch is an error and changes nothing.
+    pub fn run(map: &mut Map, commands: Bytes) -> Result<Bytes, StateError> {
+        for command in decode_batch(commands)? {
             map.apply(command);
         }
-        Bytes::copy_from_slice(&map.version.to_be_bytes())
+        Ok(Bytes::copy_from_slice(&map.version.to_be_bytes()))
     }
 
     /// The version in an answer.
@@ -38,20 +37,73 @@ impl StateMachine for Machine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         let mut map = stored(txn.get(MAP)?)?;
         let before = map.version;
-        let answer = Machine::run(&mut map, command);
+        let answer = Machine::run(&mut map, command)?;
         if map.version != before {
             txn.put(MAP, encode(&map));
         }
         Ok(answer)
     }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        let commands = decode_batch(command.clone())?;
+        Ok(commands.iter().map(Command::level).max().unwrap_or(0))
+    }
+}
+
+fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
+    decode(bytes).map_err(|why| undecodable("the command", why))
 }
 
 fn stored(bytes: Option<Bytes>) -> Result<Map, StateError> {
     let map = bytes.map_or(Ok(Map::default()), decode);
-    map.map_err(|error: Malformed| StateError::Corrupt(format!("the map is {error}")))
+    map.map_err(|why| undecodable("the stored slot map", why))
 }
 
 /// The map in a group's state.
 pub fn read_map(read: &dyn Read, group: GroupId) -> Result<Map, StateError> {
     stored(read.get(&[&machine_prefix(group)[..], MAP].concat())?)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_group_core::conformance::{assert_stops_at_command, assert_stops_at_state};
+    use quorate_group_core::{FIRST_LEVEL, Refused, check_command};
+
+    use super::super::Id;
+    use super::*;
+
+    fn known() -> Bytes {
+        let ruler = Id {
+            name: "a".into(),
+            incarnation: 1,
+        };
+        Machine::encode(vec![Command::Reign { ruler, token: 1 }])
+    }
+
+    #[test]
+    fn an_undecodable_command_stops_the_machine() {
+        let known = known();
+        let newer_format = [&[2][..], &known[1..]].concat();
+        let unknown_second_command = [&[1, 2][..], &known[2..], &[99]].concat();
+        let trailing_field = [&known[..], &[0]].concat();
+        for unknown in [newer_format, unknown_second_command, trailing_field, vec![]] {
+            assert_stops_at_command(&Machine, &known, &unknown.into());
+        }
+    }
+
+    #[test]
+    fn an_undecodable_map_stops_the_machine() {
+        let newer = [&encode(&Map::default())[..], &[0]].concat();
+        assert_stops_at_state(&Machine, &known(), MAP, newer.into());
+    }
+
+    #[test]
+    fn a_command_above_the_feature_level_is_refused() {
+        let refused = Refused::TooNew {
+            needed: 1,
+            level: 0,
+        };
+        assert_eq!(check_command(&Machine, &known(), 0), Err(refused));
+        assert_eq!(check_command(&Machine, &known(), FIRST_LEVEL), Ok(1));
+    }
 }

@@ -345,3 +345,37 @@ fn many_partitions_are_made_a_few_at_a_time_and_a_crash_in_between_harms_none() 
     let client = lab.broker.connect();
     assert_eq!(values(&lab.fetch(client, 0).records.unwrap()), ["a"]);
 }
+
+#[test]
+fn a_config_too_long_for_the_metadata_log_is_refused() {
+    let (mut lab, client) = Lab::with_topic();
+    let longest = i16::MAX as usize;
+    for (length, error) in [
+        (longest + 1, ErrorCode::INVALID_CONFIG),
+        (longest, ErrorCode::NONE),
+    ] {
+        // Leading zeros make it a valid number of any length.
+        let settings = vec![NewSetting {
+            name: "retention.ms".into(),
+            value: Some("0".repeat(length - 4) + "1000"),
+        }];
+        let create = CreateTopicsRequest {
+            topics: vec![NewTopic {
+                name: "long".into(),
+                partitions: 1,
+                replicas: 1,
+                settings: settings.clone(),
+                ..NewTopic::default()
+            }],
+            ..CreateTopicsRequest::default()
+        };
+        assert_eq!(lab.ask(client, 5, &create).topics[0].error, error);
+        let mut alter = AlterConfigsRequest::default();
+        alter.resources.push(ReplacedResource {
+            kind: ResourceKind::TOPIC,
+            name: "t".into(),
+            settings,
+        });
+        assert_eq!(lab.ask(client, 2, &alter).resources[0].error, error);
+    }
+}

@@ -1,6 +1,5 @@
-//! Brokers of several builds may run side by side. A command that one of them does not know is passed over there, with all that is
-//! applied together with it, and then they have not agreed on the same any more. So a new command waits until all know it, which the
-//! operator says by raising the group's feature level.
+//! Feature levels of commands. Brokers of several versions run side by side, and a committed command that a broker does not know
+//! stops it. So a new command is proposed only after the operator has raised the group's feature level.
 
 use quorate_kafka::ErrorCode;
 
@@ -33,6 +32,11 @@ impl Command {
             Self::Alter(_) | Self::Grow(_) | Self::Elect(_) => 2,
         }
     }
+}
+
+/// The feature level that a batch requires.
+pub fn level_of(commands: &[Command]) -> u32 {
+    commands.iter().map(Command::level).max().unwrap_or(0)
 }
 
 impl Outcome {

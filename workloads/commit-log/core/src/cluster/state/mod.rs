@@ -20,7 +20,7 @@ pub use apply::{
     Command, Create, Delete, End, Forfeit, Outcome, Presence, Register, Sync, TakeProducerIds,
 };
 pub use keepers::{Extent, Keepers};
-pub use level::FEATURE_LEVEL;
+pub use level::{FEATURE_LEVEL, level_of};
 pub use resize::Size;
 
 /// So many ids a broker gets at a time, for producers.
