@@ -1,11 +1,22 @@
-//! Histories that others recorded, with known verdicts (testdata/README.md): the search must agree on every one.
+//! Checks the linearizability checker against histories with known verdicts.
+//!
+//! The histories are the test data of Porcupine (MIT), read from its Go module. Its etcd histories come from ahorn's
+//! linearizability-checker.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
+use std::process::Command;
 
 use quorate_check::{Call, Limits, Model, Verdict, check};
+
+const PORCUPINE: &str = "github.com/anishathalye/porcupine@v1.3.1";
+
+/// The linearizable ones among the even-numbered etcd histories 0 to 102. The others are not linearizable.
+const LINEARIZABLE_ETCD: [u32; 11] = [2, 18, 38, 48, 56, 76, 80, 92, 98, 100, 102];
+
+const KV_VERDICTS: [(&str, bool); 3] = [("c01-ok", true), ("c01-bad", false), ("c10-ok", true)];
 
 /// A register with compare-and-set, as Jepsen's etcd test used it.
 struct CasRegister;
@@ -187,24 +198,40 @@ fn is_linearizable<M: Model>(model: &M, calls: &[Call<M::Input, M::Output>]) -> 
     }
 }
 
+/// Downloads the module unless Go has cached it, and returns its `test_data` folder.
+fn test_data() -> PathBuf {
+    let go = |arguments: &[&str]| {
+        let output = Command::new("go")
+            .args(arguments)
+            .arg(PORCUPINE)
+            .current_dir(std::env::temp_dir())
+            .output()
+            .expect("this test needs Go to fetch Porcupine's histories");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "go {arguments:?}: {stderr}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    go(&["mod", "download"]);
+    PathBuf::from(go(&["list", "-m", "-f", "{{.Dir}}"]).trim()).join("test_data")
+}
+
 #[test]
 fn every_known_verdict_is_reproduced() {
-    // Relative to the package, where cargo runs tests: clones that share a target folder share this binary.
-    let folder = Path::new("testdata");
-    let expected = fs::read_to_string(folder.join("expected.tsv")).unwrap();
-    let mut judged = 0;
-    for line in expected.lines().skip(1).filter(|l| !l.is_empty()) {
-        let (file, verdict) = line.split_once('\t').unwrap();
-        let text = fs::read_to_string(folder.join(file)).unwrap();
-        let found = if file.starts_with("kv/") {
-            parse_kv(&text)
-                .values()
-                .all(|calls| is_linearizable(&AppendRegister, calls))
-        } else {
-            is_linearizable(&CasRegister, &parse_jepsen(&text))
-        };
-        assert_eq!(found.to_string(), verdict.trim(), "{file}");
-        judged += 1;
+    let folder = test_data();
+    let read = |file: &str| fs::read_to_string(folder.join(file)).unwrap();
+    for number in (0..=102).step_by(2) {
+        let file = format!("jepsen/etcd_{number:03}.log");
+        let calls = parse_jepsen(&read(&file));
+        assert!(!calls.is_empty(), "{file}");
+        let expected = LINEARIZABLE_ETCD.contains(&number);
+        assert_eq!(is_linearizable(&CasRegister, &calls), expected, "{file}");
     }
-    assert!(judged >= 50, "only {judged} histories were found");
+    for (name, expected) in KV_VERDICTS {
+        let keys = parse_kv(&read(&format!("kv/{name}.txt")));
+        assert!(!keys.is_empty(), "{name}");
+        let found = keys
+            .values()
+            .all(|calls| is_linearizable(&AppendRegister, calls));
+        assert_eq!(found, expected, "{name}");
+    }
 }
