@@ -18,7 +18,7 @@ fn said(folder: &Path, command: &str) -> String {
     let words: Vec<_> = command.split_whitespace().collect();
     let mut program = Command::new(words[0]);
     program.args(&words[1..]).current_dir(folder);
-    // As `cargo xtask cluster` builds: what it has compiled serves here too.
+    // The same setting as `cargo xtask cluster build`, to share Go's build cache.
     program.env("CGO_ENABLED", "0");
     let output = program
         .output()

@@ -1,4 +1,6 @@
-//! The Go parts, built once: a folder of binaries per module, named by what it is made of.
+//! The cluster's binaries: installed from conda-forge where possible, otherwise built from the pinned Go modules.
+//!
+//! Each module's binaries are cached in a folder named by a hash of their inputs.
 
 use std::io::{BufRead, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -8,24 +10,30 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use sha2::{Digest, Sha256};
 
+use super::conda;
 use super::place::Place;
 use crate::tool;
 
+/// The version that xtask/modules/kubernetes pins.
 const KUBERNETES: &str = "v1.34.4";
 
 /// A Go module in xtask/modules, and what to build from it: the binary's name and its package.
 struct Module {
     name: &'static str,
     binaries: &'static [(&'static str, &'static str)],
+    /// The conda-forge packages that contain the same binaries, if any.
+    conda: &'static [&'static str],
 }
 
 const MODULES: [Module; 7] = [
     Module {
         name: "pause",
+        conda: &[],
         binaries: &[("pause", ".")],
     },
     Module {
         name: "etcd",
+        conda: &[],
         binaries: &[
             ("etcd", "go.etcd.io/etcd/server/v3"),
             ("etcdctl", "go.etcd.io/etcd/etcdctl/v3"),
@@ -33,6 +41,11 @@ const MODULES: [Module; 7] = [
     },
     Module {
         name: "kubernetes",
+        conda: &[
+            "kubernetes-server=1.34.3",
+            "kubernetes-node=1.34.3",
+            "kubernetes-client=1.34.3",
+        ],
         binaries: &[
             ("kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver"),
             (
@@ -47,14 +60,17 @@ const MODULES: [Module; 7] = [
     },
     Module {
         name: "coredns",
+        conda: &[],
         binaries: &[("coredns", "github.com/coredns/coredns")],
     },
     Module {
         name: "helm",
+        conda: &["kubernetes-helm=4.2.0"],
         binaries: &[("helm", "helm.sh/helm/v3/cmd/helm")],
     },
     Module {
         name: "chaos-mesh",
+        conda: &[],
         binaries: &[(
             "chaos-controller-manager",
             "github.com/chaos-mesh/chaos-mesh/cmd/chaos-controller-manager",
@@ -62,6 +78,7 @@ const MODULES: [Module; 7] = [
     },
     Module {
         name: "argo-rollouts",
+        conda: &[],
         binaries: &[(
             "rollouts-controller",
             "github.com/argoproj/argo-rollouts/cmd/rollouts-controller",
@@ -86,23 +103,23 @@ impl Binaries {
     pub fn found(root: &Path, place: &Place) -> Result<Option<Self>> {
         let mut folders = Vec::new();
         for module in &MODULES {
-            let folder = module.folder(root, place)?;
-            if !module
-                .binaries
-                .iter()
-                .all(|(name, _)| folder.join(name).exists())
-            {
+            let candidates = [module.conda_folder(place), module.folder(root, place)?];
+            let Some(folder) = candidates.into_iter().find(|it| module.is_complete(it)) else {
                 return Ok(None);
-            }
+            };
             folders.push(folder);
         }
         Ok(Some(Self(folders)))
     }
 
-    /// Builds what is missing, and then removes what older sources gave.
+    /// Installs or builds what is missing, then removes the binaries of other versions.
     pub fn build(root: &Path, place: &Place) -> Result<Self> {
         let mut folders = Vec::new();
         for module in &MODULES {
+            if let Some(folder) = module.install(place)? {
+                folders.push(folder);
+                continue;
+            }
             let folder = module.folder(root, place)?;
             for (name, package) in module.binaries {
                 if !folder.join(name).exists() {
@@ -130,6 +147,40 @@ impl Binaries {
 }
 
 impl Module {
+    fn is_complete(&self, folder: &Path) -> bool {
+        let mut binaries = self.binaries.iter();
+        binaries.all(|(name, _)| folder.join(name).exists())
+    }
+
+    fn conda_folder(&self, place: &Place) -> PathBuf {
+        self.cache_folder(place, Sha256::new_with_prefix(self.conda.join(" ")))
+    }
+
+    /// Installs the binaries from conda-forge unless they are cached. Returns `None` if they have to be built instead.
+    fn install(&self, place: &Place) -> Result<Option<PathBuf>> {
+        let folder = self.conda_folder(place);
+        if self.is_complete(&folder) {
+            return Ok(Some(folder));
+        }
+        if self.conda.is_empty() || !conda::is_available() {
+            return Ok(None);
+        }
+        let mut stderr = std::io::stderr();
+        writeln!(stderr, "installing {}", self.conda.join(" "))?;
+        let names: Vec<&str> = self.binaries.iter().map(|(name, _)| *name).collect();
+        // conda-forge does not have every version for every architecture.
+        if let Err(error) = conda::install(self.conda, &names, &folder) {
+            writeln!(
+                stderr,
+                "{error:#}\nbuilding {} from source instead",
+                self.name
+            )?;
+            return Ok(None);
+        }
+        Ok(Some(folder))
+    }
+
+    /// Where the binaries that are built from source go.
     fn folder(&self, root: &Path, place: &Place) -> Result<PathBuf> {
         let module = self.source(root);
         let mut hash = Sha256::new();
@@ -142,11 +193,15 @@ impl Module {
         }
         hash.update(link_flags());
         hash.update(tool::run("go", &["version"]).context("please install Go 1.26")?);
-        let key: String = hash.finalize()[..6]
+        Ok(self.cache_folder(place, hash))
+    }
+
+    fn cache_folder(&self, place: &Place, inputs: Sha256) -> PathBuf {
+        let key: String = inputs.finalize()[..6]
             .iter()
             .map(|b| format!("{b:02x}"))
             .collect();
-        Ok(place.built().join(format!("{}-{key}", self.name)))
+        place.built().join(format!("{}-{key}", self.name))
     }
 
     fn source(&self, root: &Path) -> PathBuf {

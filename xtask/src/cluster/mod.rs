@@ -6,6 +6,7 @@ mod build;
 mod certificates;
 mod cgroups;
 mod chaos_mesh;
+mod conda;
 mod control;
 mod network;
 mod node;

@@ -1,22 +1,44 @@
-//! The Tiltfile, run on a stand-in for Tilt: what it names is there.
+//! Evaluates the Tiltfile with Tilt, which needs no cluster for that, and checks the result against the repository.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::process::Command;
 
 use quorate_plan::kinds;
 use serde_json::{Value, json};
 
-use crate::{Task, Xtask, root, tool, workspace};
+use crate::{Task, Xtask, root, workspace};
 
-/// What the Tiltfile asks one of Tilt's functions for.
-fn asked(function: &str) -> Vec<Value> {
-    let root = root().unwrap();
-    let [program, file] = ["xtask/src/image/tilt.py", "Tiltfile"].map(|path| root.join(path));
-    let arguments = [program.to_str().unwrap(), file.to_str().unwrap()];
-    let asked = tool::run("python3", &arguments).unwrap();
-    let mut asked: Vec<Value> = serde_json::from_str(&asked).unwrap();
-    asked.retain(|it| it["function"] == function);
-    assert!(!asked.is_empty(), "it does not call {function}");
-    asked
+const OPERATOR: &str = "quorate-operator";
+
+/// The Tilt resource with this name.
+fn manifest(name: &str) -> Value {
+    let output = Command::new("tilt")
+        .args(["alpha", "tiltfile-result"])
+        .current_dir(root().unwrap())
+        .env("TILT_DISABLE_ANALYTICS", "1")
+        // The result must not depend on the developer's current context.
+        .env("KUBECONFIG", "/dev/null")
+        .output()
+        .expect("this test needs tilt; `make test` installs it where micromamba is available");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    let result: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let mut manifests = result["Manifests"].as_array().unwrap().iter();
+    let found = manifests.find(|manifest| manifest["Name"] == name);
+    found.unwrap_or_else(|| panic!("no {name}")).clone()
+}
+
+/// The first object that a resource applies: its workload.
+fn workload(manifest: &Value) -> Value {
+    let yaml = manifest["DeployTarget"]["yaml"].as_str().unwrap();
+    serde_saphyr::from_multiple(yaml).unwrap().remove(0)
+}
+
+fn assert_forwards_only(manifest: &Value, ports: &[Value]) {
+    let forwards = &manifest["DeployTarget"]["portForwardTemplateSpec"]["forwards"];
+    for forward in forwards.as_array().unwrap() {
+        assert!(ports.contains(&forward["localPort"]), "{forward}");
+    }
 }
 
 fn read(path: &str) -> String {
@@ -25,11 +47,14 @@ fn read(path: &str) -> String {
 
 #[test]
 fn tilt_gives_kind_our_image_whenever_a_source_changes() {
-    let build = asked("custom_build").remove(0);
+    let image = &manifest(OPERATOR)["ImageTargets"][0];
     let (name, _) = super::NAME.split_once(':').unwrap();
-    assert_eq!(build["ref"], name);
+    assert_eq!(image["selector"], name);
+    assert_eq!(image["matchInEnvVars"], true);
 
-    let command = build["command"].as_str().unwrap();
+    let build = &image["BuildDetails"];
+    // `sh -c COMMAND`
+    let command = build["args"][2].as_str().unwrap();
     let (make, load) = command.split_once(" && ").unwrap();
     let words = make.strip_prefix("cargo xtask ").unwrap().split(' ');
     let words = ["cargo xtask"].into_iter().chain(words);
@@ -51,61 +76,37 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
     );
 
     let workspace = workspace().unwrap();
-    let mut sources = BTreeSet::from(["Cargo.lock".to_owned(), "Cargo.toml".to_owned()]);
+    let root = &workspace.workspace_root;
+    let mut sources = BTreeSet::from([root.join("Cargo.lock"), root.join("Cargo.toml")]);
     for package in &workspace.packages {
-        let folder = package
-            .manifest_path
-            .strip_prefix(&workspace.workspace_root);
-        sources.insert(folder.unwrap().components().next().unwrap().to_string());
+        let path = package.manifest_path.strip_prefix(root).unwrap();
+        sources.insert(root.join(path.components().next().unwrap()));
     }
-    assert_eq!(build["deps"], json!(sources));
+    let watched: BTreeSet<_> = serde_json::from_value(build["Deps"].clone()).unwrap();
+    assert!(sources.is_subset(&watched), "{watched:?}");
 }
 
 #[test]
 fn tilt_forwards_ports_of_what_it_applies() {
-    let files = asked("k8s_yaml").remove(0);
-    let files = files["yaml"].as_array().unwrap().iter();
-    let mut applied = BTreeMap::new();
-    for file in files {
-        for object in serde_saphyr::from_multiple::<Value>(&read(file.as_str().unwrap())).unwrap() {
-            let name = object["metadata"]["name"].as_str().unwrap().to_owned();
-            let kind = object["kind"].as_str().unwrap().to_owned();
-            applied.insert((kind, name), object);
-        }
-    }
-    let workload = asked("k8s_kind").remove(0);
-    let workload = workload["kind"].as_str().unwrap();
+    let operator = manifest(OPERATOR);
+    let ports = &workload(&operator)["spec"]["template"]["spec"]["containers"][0]["ports"];
+    let ports = ports.as_array().unwrap().iter();
+    let ports: Vec<_> = ports.map(|port| port["containerPort"].clone()).collect();
+    assert_forwards_only(&operator, &ports);
+
+    let demo = manifest("demo");
+    assert_eq!(demo["ResourceDependencies"], json!([OPERATOR]));
+    let resource = workload(&demo);
     let kind = kinds()
         .iter()
-        .find(|it| it.names().kind == workload)
+        .find(|kind| resource["kind"] == kind.names().kind)
         .unwrap();
-    for resource in asked("k8s_resource") {
-        let name = resource["workload"].as_str().unwrap().to_owned();
-        let deployment = applied.get(&("Deployment".to_owned(), name.clone()));
-        let ports: Vec<Value> = if let Some(deployment) = deployment {
-            let ports = &deployment["spec"]["template"]["spec"]["containers"][0]["ports"];
-            let ports = ports.as_array().unwrap().iter();
-            ports.map(|port| port["containerPort"].clone()).collect()
-        } else {
-            assert!(
-                applied.contains_key(&(workload.to_owned(), name.clone())),
-                "{name}"
-            );
-            let selected = json!({
-                "app.kubernetes.io/name": kind.marks().app, "app.kubernetes.io/instance": name,
-            });
-            assert_eq!(resource["extra_pod_selectors"], selected);
-            kind.marks()
-                .ports
-                .iter()
-                .map(|port| json!(port.number))
-                .collect()
-        };
-        for forwarded in resource["port_forwards"].as_array().unwrap() {
-            assert!(
-                ports.contains(&forwarded["local_port"]),
-                "{name}: {forwarded}"
-            );
-        }
-    }
+    let labels = json!({
+        "app.kubernetes.io/name": kind.marks().app, "app.kubernetes.io/instance": resource["metadata"]["name"],
+    });
+    let selectors = &demo["DeployTarget"]["kubernetesDiscoveryTemplateSpec"]["extraSelectors"];
+    assert_eq!(*selectors, json!([{ "matchLabels": labels }]));
+    let ports = kind.marks().ports.iter();
+    let ports: Vec<_> = ports.map(|port| json!(port.number)).collect();
+    assert_forwards_only(&demo, &ports);
 }
