@@ -8,9 +8,3 @@ mod fixture;
 mod folders;
 mod keys;
 mod supervision;
-
-/// The page that tells the tiers is held against this suite's own list.
-#[test]
-fn every_test_is_told() {
-    quorate_world::told::names_all_of_this_suite("Host").unwrap();
-}

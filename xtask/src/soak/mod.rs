@@ -5,7 +5,7 @@ pub mod bounded;
 mod parts;
 mod passed;
 #[cfg(test)]
-mod told;
+mod tests;
 
 use std::path::Path;
 use std::process::Command;

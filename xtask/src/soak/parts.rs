@@ -55,7 +55,13 @@ const KUBERNETES: &[&str] = &[
     "kubernetes",
 ];
 const BINARIES: Step = Cargo(
-    &["build", "--profile=fast", "--locked", "--workspace", "--bins"],
+    &[
+        "build",
+        "--profile=fast",
+        "--locked",
+        "--workspace",
+        "--bins",
+    ],
     &[],
 );
 const VARIANTS: Step = Cargo(&["xtask", "variants"], &[]);
@@ -81,6 +87,48 @@ pub const PARTS: &[Part] = &[
             Simulate(&["raft", "--seeds", "10000"]),
             Simulate(&["operator", "--seeds", "10000"]),
             Simulate(&["pools", "--seeds", "10000"]),
+        ],
+    },
+    Part {
+        name: "planted",
+        about: "every planted bug that has a recorded seed is found again",
+        steps: &[
+            Hunt(&[
+                "raft",
+                "--seeds=20000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/raft/planted.txt",
+            ]),
+            Hunt(&[
+                "operator",
+                "--seeds=20000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/operator/planted.txt",
+            ]),
+            Hunt(&[
+                "pools",
+                "--seeds=20000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/pools/planted.txt",
+            ]),
+            Hunt(&[
+                "cache",
+                "--seeds=20000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/cache/planted.txt",
+            ]),
+            Hunt(&[
+                "logs",
+                "--seeds=20000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/commit_log/planted.txt",
+            ]),
+            Hunt(&[
+                "limits",
+                "--seeds=20000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/rate_limiter/planted.txt",
+            ]),
         ],
     },
     Part {
@@ -157,6 +205,8 @@ pub const PARTS: &[Part] = &[
                     "1",
                     "--skip=rollouts::",
                     "--skip=commit_log::suites::",
+                    "--skip=releases::",
+                    "--skip=_serves_every_kind_without_the_checkout",
                     "--skip",
                     "each_demonstration_holds",
                     "--skip",
@@ -229,6 +279,39 @@ pub const PARTS: &[Part] = &[
                     "a_canary_has_its_share_of_a_commit_log",
                     "a_canary_has_its_share_of_a_rate_limiter",
                 ],
+            ),
+        ],
+    },
+    Part {
+        name: "install",
+        about: "the tarball and `cargo install` each serve every kind without the checkout",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &[
+                    "--ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "the_tarball_serves_every_kind_without_the_checkout",
+                    "cargo_install_serves_every_kind_without_the_checkout",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "upgrades",
+        about: "from each release to the working tree under load, and back, on both hosts",
+        steps: &[
+            BINARIES,
+            VARIANTS,
+            Cargo(
+                PROCESSES,
+                &["--ignored", "--nocapture", "--test-threads=1", "releases::"],
+            ),
+            Cargo(
+                KUBERNETES,
+                &["--ignored", "--nocapture", "--test-threads=1", "releases::"],
             ),
         ],
     },

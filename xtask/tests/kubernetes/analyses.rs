@@ -30,6 +30,7 @@ pub fn builds_are_judged(
     demo: &Demo,
     load: &Load,
     kills: Moment,
+    failed_analyses: usize,
     give: impl FnOnce(&mut Canary<'_>) -> Result<()>,
 ) -> Result<()> {
     let site = &mut &*demo;
@@ -46,8 +47,8 @@ pub fn builds_are_judged(
     let table = demo.cluster.kubectl(&listed)?;
     println!("{table}");
     ensure!(
-        table.matches("Failed").count() == 2,
-        "one errs, and one is slow"
+        table.matches("Failed").count() == failed_analyses,
+        "expected {failed_analyses} failed analyses"
     );
     Ok(())
 }

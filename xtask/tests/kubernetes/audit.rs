@@ -9,13 +9,21 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::install::SYSTEM;
+use crate::install::{SYSTEM, Tier};
 
 const OPERATOR: &str = "system:serviceaccount:quorate-system:quorate-operator";
 
 const NAME: &str = "quorate-operator";
 
 const LEASE: &str = "quorate-operator-lease";
+
+/// The rights, as resource and verb, that only the soak's longer scenarios are certain to use. The fast tier uses all others.
+const USED_IN_SOAK: [(&str, &str); 4] = [
+    ("persistentvolumeclaims", "delete"),
+    ("pods", "delete"),
+    ("events", "get"),
+    ("events", "patch"),
+];
 
 /// One right: group, resource with its subresource, verb.
 type Right = (String, String, String);
@@ -134,8 +142,8 @@ pub fn mutations_by_agent(cluster: &Cluster, word: &str) -> Result<BTreeMap<Stri
     Ok(counts)
 }
 
-/// The operator was denied nothing, and uses all that it may.
-pub fn rights_are_the_least(cluster: &Cluster) -> Result<()> {
+/// The operator was denied nothing, and used every right that this tier's scenarios need. The two tiers cover all rights.
+pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
     let entries = entries(cluster, OPERATOR)?;
     let of_operator = || {
         entries
@@ -152,6 +160,9 @@ pub fn rights_are_the_least(cluster: &Cluster) -> Result<()> {
     let used: BTreeSet<_> = of_operator().map(right).collect();
     let mut rights = granted(&cluster.get(&["clusterrole", NAME])?);
     rights.extend(granted(&cluster.within(SYSTEM).get(&["role", LEASE])?));
+    rights.retain(|(_, resource, verb)| {
+        USED_IN_SOAK.contains(&(resource.as_str(), verb.as_str())) == (tier == Tier::Soak)
+    });
     let unused: Vec<_> = rights.difference(&used).collect();
     ensure!(unused.is_empty(), "the operator never used {unused:?}");
     println!("{} rights, all used, none missing", rights.len());

@@ -84,7 +84,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     }
 
     if !skipped("the audit log is read") {
-        rights_are_the_least(&cluster)?;
+        rights_are_the_least(&cluster, Tier::Fast)?;
         for (namespace, instance) in instances {
             let cluster = cluster.within(namespace);
             only_the_operator_writes(&cluster, instance, &[BY_HAND, COLLECTOR])?;

@@ -110,6 +110,9 @@ impl Tenant for RaftCluster {
                         volumes_grow(demo, load, tier)?;
                     }
                     a_volume_is_lost_while_operators_are_killed(demo, load, tier)?;
+                    if tier == Tier::Fast {
+                        return Ok(());
+                    }
                     // Not beside it: with a third group under load, two cores kept operators from their lease.
                     stage("certificates", || {
                         an_authority_is_replaced_under_load(&demo.cluster)
@@ -213,7 +216,12 @@ fn a_pod_reads_by_dns_name(demo: &Demo) -> Result<()> {
 
 fn it_scales_while_operators_are_killed(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
     let mut earlier = None;
-    for members in [5, 3, 5] {
+    let sizes: &[_] = match tier {
+        // `scaled_to_three` scales in afterwards.
+        Tier::Fast => &[5],
+        Tier::Soak => &[5, 3, 5],
+    };
+    for &members in sizes {
         let fault = format!("scaled to {members}, operators killed");
         demo.window(load, &fault, || {
             demo.scale(members)?;

@@ -5,6 +5,7 @@ use anyhow::Result;
 use quorate_world::raft_cluster::canary::{BAD, GOOD, Moment, image};
 
 use crate::analyses::{argo_rollouts_is_installed, builds_are_judged};
+use crate::audit::rights_are_the_least;
 use crate::cluster::{Running, skipped, turn, wait};
 use crate::experiments::{chaos_mesh_fails_members, chaos_mesh_takes_the_experiments};
 use crate::install::{
@@ -33,7 +34,11 @@ fn a_raft_cluster_lives_through_what_a_cluster_does_to_it() -> Result<()> {
         nodes_are_cut_off_killed_and_drained(&[&*demo])?;
     }
     demo.suffer(Tier::Soak)?;
-    demo.end()
+    demo.end()?;
+    if skipped("the audit log is read") {
+        return Ok(());
+    }
+    rights_are_the_least(&cluster, Tier::Soak)
 }
 
 /// It begins with older charts, which are upgraded to the next build while it serves.
@@ -76,7 +81,8 @@ fn argo_rollouts_judges_each_build() -> Result<()> {
     BAD.iter().try_for_each(|(build, _)| load_build(build))?;
     for (run, kills) in Moment::ALL.into_iter().enumerate() {
         on_one_of_its_own(&cluster.make(&format!("run-{run}"))?, |demo, load| {
-            builds_are_judged(demo, load, kills, |tried| {
+            // An analysis fails for the build that returns errors and for the slow one.
+            builds_are_judged(demo, load, kills, 2, |tried| {
                 BAD.iter().try_for_each(|bad| tried.is_taken_back(*bad))?;
                 tried.goes_through()
             })

@@ -100,7 +100,7 @@ pub fn images_are_replaced(cluster: &Cluster, tier: Tier) -> Result<()> {
     on_one_of_its_own(cluster, |rolled, load| {
         it_is_upgraded_while_operators_are_killed(rolled, load, tier)?;
         bad_images_stop_at_one(rolled, load, tier)?;
-        builds_that_serve_badly_are_taken_back(rolled, load)
+        builds_that_serve_badly_are_taken_back(rolled, load, tier)
     })
 }
 
@@ -137,7 +137,7 @@ fn it_is_upgraded_while_operators_are_killed(demo: &Demo, load: &Load, tier: Tie
 
 fn bad_images_stop_at_one(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
     let bad = match tier {
-        Tier::Fast => &BAD[..2],
+        Tier::Fast => &BAD[..1],
         Tier::Soak => &BAD,
     };
     bad.iter()
@@ -176,9 +176,13 @@ fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> 
 }
 
 /// While operators are killed, and nobody reverts them.
-fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load) -> Result<()> {
-    builds_are_judged(demo, load, Moment::Judged, |tried| {
-        canary::BAD[..2].iter().try_for_each(|bad| {
+fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
+    let builds = match tier {
+        Tier::Fast => 1,
+        Tier::Soak => 2,
+    };
+    builds_are_judged(demo, load, Moment::Judged, builds, |tried| {
+        canary::BAD[..builds].iter().try_for_each(|bad| {
             load_build(bad.0)?;
             tried.is_taken_back(*bad)
         })

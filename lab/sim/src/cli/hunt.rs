@@ -20,7 +20,16 @@ pub fn hunt<S: Simulation>(
     if known.is_empty() {
         bail!("this build has no bugs to plant: build it with --features planted-bugs");
     }
-    let wanted = |bug: &&Bug| name == "all" || bug.name.eq_ignore_ascii_case(name);
+    let mut recorded = match (&arguments.recorded, &arguments.record) {
+        (Some(file), _) => Recorded::read(file)?,
+        (None, Some(file)) if file.exists() => Recorded::read(file)?,
+        (None, _) => Recorded::default(),
+    };
+    let wanted = |bug: &&Bug| match name {
+        "all" => true,
+        "recorded" => recorded.seed(&bug.name).is_some(),
+        _ => bug.name.eq_ignore_ascii_case(name),
+    };
     let bugs: Vec<&Bug> = known.iter().filter(wanted).collect();
     if bugs.is_empty() {
         bail!("there is no bug {name}; these are known: all, {known:?}");
@@ -32,11 +41,6 @@ pub fn hunt<S: Simulation>(
         }
         return Ok(());
     }
-    let mut recorded = match (&arguments.recorded, &arguments.record) {
-        (Some(file), _) => Recorded::read(file)?,
-        (None, Some(file)) if file.exists() => Recorded::read(file)?,
-        (None, _) => Recorded::default(),
-    };
     let order: Vec<&str> = known.iter().map(|bug| bug.name.as_str()).collect();
     let (mut missed, mut stale) = (Vec::new(), Vec::new());
     for bug in bugs {

@@ -38,7 +38,8 @@ pub struct Arguments {
     /// How many threads to use; all cores by default.
     #[arg(long)]
     threads: Option<usize>,
-    /// Put a known bug in place and look for it; `all` looks for each in turn (builds with --features planted-bugs).
+    /// Plant a known bug and search for it: its name, `all`, or `recorded` for those in the --recorded file (needs a build with
+    /// --features planted-bugs).
     #[arg(long)]
     plant: Option<String>,
     /// Look for each bug with the seed that this file names first, and then among the others (with --plant).

@@ -1,0 +1,50 @@
+//! Checks the list of parts against the sources and the documentation.
+
+use std::path::Path;
+
+use super::parts::{PARTS, Step};
+
+/// The Rust sources below a folder, concatenated.
+fn sources(folder: &Path) -> String {
+    let mut text = String::new();
+    for entry in std::fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            text += &sources(&path);
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            text += &std::fs::read_to_string(path).unwrap();
+        }
+    }
+    text
+}
+
+/// `cargo test` succeeds when a filter matches nothing, so a renamed test would silently leave the soak.
+#[test]
+fn every_test_filter_names_a_test_or_a_module() {
+    let root = crate::root().unwrap();
+    let folders = ["cli", "lab", "operator", "workloads", "xtask"];
+    let sources = folders.map(|folder| sources(&root.join(folder))).concat();
+    let arguments = |step: &Step| match step {
+        Step::Cargo(["test", ..], rest) => *rest,
+        _ => &[],
+    };
+    for argument in PARTS.iter().flat_map(|part| part.steps).flat_map(arguments) {
+        if argument.starts_with("--") || argument.parse::<u32>().is_ok() {
+            continue;
+        }
+        let declaration = match argument.strip_suffix("::") {
+            Some(module) => format!("mod {module};"),
+            None => format!("fn {argument}"),
+        };
+        assert!(sources.contains(&declaration), "no test matches {argument}");
+    }
+}
+
+#[test]
+fn the_documentation_lists_every_part() {
+    let page = std::fs::read_to_string(crate::root().unwrap().join("docs/soak.md")).unwrap();
+    for part in PARTS {
+        let name = format!("`{}`", part.name);
+        assert!(page.contains(&name), "docs/soak.md does not list {name}");
+    }
+}
