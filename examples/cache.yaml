@@ -1,9 +1,9 @@
 # An in-memory cache of one member that speaks Redis: redis-cli and every Redis client use it unchanged.
 #
-#   quorate up -f examples/cache.yaml         on this machine
-#   kubectl apply -f examples/cache.yaml      on Kubernetes, with the operator running
+#   quorate example cache | quorate up -f -       on this machine
+#   quorate example cache | kubectl apply -f -    on Kubernetes, with the operator running
 #
-# What is commented out below is what you get without it; docs/reference/cache.md explains every field.
+# Commented-out fields show the defaults. Quorate's documentation describes every field in docs/reference/cache.md.
 apiVersion: quorate.dev/v1alpha1
 kind: Cache
 metadata:

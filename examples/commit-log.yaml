@@ -1,9 +1,9 @@
 # Topics of records, on brokers that speak Kafka's protocol: kcat, librdkafka and kafka-python use them unchanged.
 #
-#   quorate up -f examples/commit-log.yaml         on this machine
-#   kubectl apply -f examples/commit-log.yaml      on Kubernetes, with the operator running
+#   quorate example commitlog | quorate up -f -       on this machine
+#   quorate example commitlog | kubectl apply -f -    on Kubernetes, with the operator running
 #
-# What is commented out below is what you get without it; docs/reference/commitlog.md explains every field.
+# Commented-out fields show the defaults. Quorate's documentation describes every field in docs/reference/commitlog.md.
 apiVersion: quorate.dev/v1alpha1
 kind: CommitLog
 metadata:

@@ -1,9 +1,9 @@
 # A replicated key-value store of three members, over plain HTTP: it bears the loss of one.
 #
-#   quorate up -f examples/raft-cluster.yaml         on this machine
-#   kubectl apply -f examples/raft-cluster.yaml      on Kubernetes, with the operator running
+#   quorate example raftcluster | quorate up -f -       on this machine
+#   quorate example raftcluster | kubectl apply -f -    on Kubernetes, with the operator running
 #
-# What is commented out below is what you get without it; docs/reference/raftcluster.md explains every field.
+# Commented-out fields show the defaults. Quorate's documentation describes every field in docs/reference/raftcluster.md.
 apiVersion: quorate.dev/v1alpha1
 kind: RaftCluster
 metadata:

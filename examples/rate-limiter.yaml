@@ -1,9 +1,9 @@
 # A rate limiter of one member: Envoy asks it by gRPC, everybody else by HTTP or as a Redis.
 #
-#   quorate up -f examples/rate-limiter.yaml         on this machine
-#   kubectl apply -f examples/rate-limiter.yaml      on Kubernetes, with the operator running
+#   quorate example ratelimiter | quorate up -f -       on this machine
+#   quorate example ratelimiter | kubectl apply -f -    on Kubernetes, with the operator running
 #
-# What is commented out below is what you get without it; docs/reference/ratelimiter.md explains every field.
+# Commented-out fields show the defaults. Quorate's documentation describes every field in docs/reference/ratelimiter.md.
 apiVersion: quorate.dev/v1alpha1
 kind: RateLimiter
 metadata:

@@ -1,9 +1,10 @@
 //! What the command takes.
 
+use std::ffi::OsStr;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use clap::builder::{OsStringValueParser, TypedValueParser};
+use clap::builder::{EnumValueParser, OsStringValueParser, PossibleValue, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use super::TopicsArgs;
@@ -14,7 +15,7 @@ use super::TopicsArgs;
     name = "quorate",
     version,
     disable_help_subcommand = true,
-    after_help = "Example:\n  quorate up -f examples/raft-cluster.yaml"
+    after_help = "Examples:\n  quorate example        (lists the kinds)\n  quorate example cache | quorate up -f -"
 )]
 pub(crate) struct Quorate {
     #[command(flatten)]
@@ -42,12 +43,19 @@ pub(crate) enum Command {
     /// Members that an earlier `up` left running (it was killed) are adopted, not started again. The first Ctrl-C
     /// stops the members gently, a second one at once.
     #[command(
-        after_help = "Examples:\n  quorate up -f examples/raft-cluster.yaml\n  quorate up -f mine.yaml --state-dir /tmp/mine --image raft:2=./target/release/next\n  quorate up -f mine.yaml --observe        (with plots and alerts)\n  quorate up        (what the folder holds already)"
+        after_help = "Examples:\n  quorate example cache | quorate up -f -\n  quorate up -f mine.yaml --state-dir /tmp/mine --image raft:2=./next-build\n  quorate up -f mine.yaml --observe        (with plots and alerts)\n  quorate up        (what the folder holds already)"
     )]
     Up(UpArgs),
+    /// Prints an example resource of a kind, with every default in a comment.
+    ///
+    /// Without a kind, it lists the kinds.
+    #[command(
+        after_help = "Examples:\n  quorate example\n  quorate example cache > mine.yaml\n  quorate example cache | quorate up -f -"
+    )]
+    Example(ExampleArgs),
     /// Shows objects of the running `up`.
     #[command(
-        after_help = "Examples:\n  quorate get pods -o wide\n  quorate get KIND NAME -o json\n  quorate get pod/NAME -o yaml"
+        after_help = "Examples:\n  quorate get pods -o wide\n  quorate get KIND NAME -o json\n  quorate get pod/NAME -o yaml\n  quorate get KIND NAME -o jsonpath='{.status.endpoints.client[0]}'"
     )]
     Get(GetArgs),
     /// Tells everything about one object: spec, status, pods and events.
@@ -57,13 +65,15 @@ pub(crate) enum Command {
     ///
     /// A field that a file does not state stays as it is, unless the file stated it when it was applied last: then it has
     /// its default again. What changes is printed. After a bad document it goes on, and ends with 1.
-    #[command(after_help = "Example:\n  quorate apply -f examples/raft-cluster.yaml")]
+    #[command(
+        after_help = "Examples:\n  quorate apply -f mine.yaml\n  quorate example cache | quorate apply -f -"
+    )]
     Apply(ApplyArgs),
     /// Tells what an `apply` would do, and changes nothing.
     ///
     /// Each object that would be made or changed, with its lines; which members would restart, in which order and why; and what would
     /// be refused, and by which predicate. The operator's own decisions say so, on what runs now; where nothing runs, on nothing.
-    #[command(after_help = "Example:\n  quorate plan -f examples/raft-cluster.yaml")]
+    #[command(after_help = "Example:\n  quorate plan -f mine.yaml")]
     Plan(PlanArgs),
     /// Sets how many members a resource has.
     #[command(after_help = "Example:\n  quorate scale KIND/NAME --members 5")]
@@ -76,7 +86,7 @@ pub(crate) enum Command {
     Rollout(RolloutArgs),
     /// Deletes objects. The data of a resource stays or goes as its own retention policy says.
     #[command(
-        after_help = "Examples:\n  quorate delete KIND NAME\n  quorate delete pod NAME      (it comes back)\n  quorate delete -f examples/raft-cluster.yaml"
+        after_help = "Examples:\n  quorate delete KIND NAME\n  quorate delete pod NAME      (it comes back)\n  quorate delete -f mine.yaml"
     )]
     Delete(DeleteArgs),
     /// Prints a pod's log.
@@ -91,7 +101,7 @@ pub(crate) enum Command {
     /// Breaks a resource of the running `up` on purpose.
     #[command(
         disable_help_subcommand = true,
-        after_help = "Example:\n  quorate up -f examples/raft-cluster.yaml        (and in another terminal)\n  quorate chaos run chaos-mesh/raft-cluster/no-quorum.yaml --seconds 20"
+        after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"
     )]
     Chaos(ChaosArgs),
     /// Shows what a kind does, on processes of this machine, and judges it.
@@ -136,6 +146,12 @@ pub(crate) struct UpArgs {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct ExampleArgs {
+    /// A kind's name, plural or short name.
+    pub kind: Option<String>,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct GetArgs {
     /// KIND, or KIND/NAME: a kind's name, plural or short name, or pods and what else resources are made of.
     pub kind: String,
@@ -148,8 +164,52 @@ pub(crate) struct GetArgs {
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
     /// How to print it: a table when absent.
-    #[arg(short, long, value_name = "FORMAT")]
-    pub output: Option<Format>,
+    ///
+    /// `jsonpath={PATH}` prints the values at one JSONPath, as kubectl does, and fails if there is none.
+    #[arg(short, long, value_name = "FORMAT", value_parser = OutputParser)]
+    pub output: Option<Output>,
+}
+
+/// The value of `get --output`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Output {
+    Format(Format),
+    /// A JSONPath, without its braces.
+    JsonPath(String),
+}
+
+/// Parses `jsonpath={PATH}` or the name of a [`Format`].
+#[derive(Clone)]
+struct OutputParser;
+
+impl TypedValueParser for OutputParser {
+    type Value = Output;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        arg: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<Output, clap::Error> {
+        if value.as_encoded_bytes().starts_with(b"jsonpath") {
+            return json_path.parse_ref(command, arg, value);
+        }
+        let format = EnumValueParser::new().parse_ref(command, arg, value);
+        format.map(Output::Format)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        let formats = Format::value_variants().iter();
+        Some(Box::new(formats.filter_map(Format::to_possible_value)))
+    }
+}
+
+fn json_path(text: &str) -> Result<Output, &'static str> {
+    let path = text.strip_prefix("jsonpath={");
+    let path = path.and_then(|path| path.strip_suffix('}'));
+    path.filter(|path| path.starts_with('.') && !path.contains(['{', '}']))
+        .map(|path| Output::JsonPath(path.to_owned()))
+        .ok_or("write one path in braces, as in jsonpath='{.metadata.name}'")
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -266,6 +326,19 @@ pub(crate) struct ChaosArgs {
     pub command: ChaosCommand,
 }
 
+const CHAOS_RUN_EXAMPLE: &str = "\
+Example, which kills one member of the resource `demo`:
+quorate chaos run - <<EOF
+apiVersion: chaos-mesh.org/v1alpha1
+kind: PodChaos
+spec:
+  action: pod-kill
+  mode: one
+  selector:
+    labelSelectors:
+      app.kubernetes.io/instance: demo
+EOF";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChaosCommand {
     /// Does to members what a file for Chaos Mesh says, and tells what the resource made of it.
@@ -273,9 +346,7 @@ pub(crate) enum ChaosCommand {
     /// Members can be killed and stopped, and parted where this is run as root; their disks can ail beside an `up --chaos`. It
     /// waits until the resource is Ready before and after, and ends with 1 if a condition that the file expects did not come. Beside
     /// an `up --observe` it tells which alerts there were. Ctrl-C ends the fault too.
-    #[command(
-        after_help = "Examples (on examples/raft-cluster.yaml):\n  quorate chaos run chaos-mesh/raft-cluster/member-killed.yaml\n  quorate chaos run chaos-mesh/raft-cluster/no-quorum.yaml --seconds 20"
-    )]
+    #[command(after_help = CHAOS_RUN_EXAMPLE)]
     Run(ChaosRunArgs),
 }
 
@@ -329,6 +400,29 @@ mod tests {
                 "{}",
                 command.get_name()
             );
+        }
+    }
+
+    #[test]
+    fn no_help_text_needs_the_checkout() {
+        let mut commands = vec![Quorate::command()];
+        while let Some(mut command) = commands.pop() {
+            let help = command.render_long_help().to_string();
+            for path in ["examples/", "chaos-mesh/", "docs/", "target/"] {
+                assert!(!help.contains(path), "{help}");
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
+    }
+
+    #[test]
+    fn the_output_is_a_format_or_one_json_path() {
+        let parse = |text: &str| OutputParser.parse_ref(&Quorate::command(), None, text.as_ref());
+        assert_eq!(parse("yaml").unwrap(), Output::Format(Format::Yaml));
+        let path = Output::JsonPath(".a[0]".to_owned());
+        assert_eq!(parse("jsonpath={.a[0]}").unwrap(), path);
+        for bad in ["xml", "jsonpath", "jsonpath=.a", "jsonpath={.a}:{.b}"] {
+            assert!(parse(bad).is_err(), "{bad}");
         }
     }
 

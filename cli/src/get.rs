@@ -2,12 +2,12 @@
 
 use std::io::Write;
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use jiff::Timestamp;
 use quorate_local::{Control, ResourceType, sorts};
 use serde_json::Value;
 
-use crate::args::{Format, GetArgs};
+use crate::args::{Format, GetArgs, Output};
 use crate::jsonpath;
 use crate::table::{age, align};
 
@@ -17,8 +17,9 @@ pub(crate) async fn get(control: &Control, args: GetArgs) -> anyhow::Result<()> 
     let mut answer = control.get(resource, namespace, name).await?;
     hide_managers(&mut answer);
     let text = match args.output {
-        Some(Format::Json) => serde_json::to_string_pretty(&answer)? + "\n",
-        Some(Format::Yaml) => yaml(&answer)?,
+        Some(Output::JsonPath(path)) => values_at(&answer, &path)?,
+        Some(Output::Format(Format::Json)) => serde_json::to_string_pretty(&answer)? + "\n",
+        Some(Output::Format(Format::Yaml)) => yaml(&answer)?,
         format => {
             let items = match answer.get("items").and_then(Value::as_array) {
                 Some(items) => items.clone(),
@@ -35,12 +36,29 @@ pub(crate) async fn get(control: &Control, args: GetArgs) -> anyhow::Result<()> 
             lines(&rows(
                 resource,
                 &items,
-                format == Some(Format::Wide),
+                format == Some(Output::Format(Format::Wide)),
                 args.all_namespaces,
             ))
         }
     };
     print(&text)
+}
+
+/// The values at a JSONPath on one line, separated by spaces. Strings are printed bare, other values as JSON.
+fn values_at(object: &Value, path: &str) -> anyhow::Result<String> {
+    let values = jsonpath::select(object, path).into_iter();
+    let values: Vec<_> = values
+        .map(|value| {
+            value
+                .as_str()
+                .map_or_else(|| value.to_string(), str::to_owned)
+        })
+        .collect();
+    ensure!(
+        !values.is_empty(),
+        "no value at {path}; `-o yaml` shows the fields"
+    );
+    Ok(values.join(" ") + "\n")
 }
 
 /// Which fields the last file stated is of no use to a reader; kubectl hides it too.
@@ -184,6 +202,20 @@ mod tests {
             unknown.contains("nodes") && unknown.contains("pods"),
             "{unknown}"
         );
+    }
+
+    #[test]
+    fn a_json_path_prints_its_values_or_fails() {
+        let object = json!({ "urls": ["a", "b"], "count": 2 });
+        for (path, printed) in [
+            (".urls[1]", "b\n"),
+            (".urls[*]", "a b\n"),
+            (".urls", "[\"a\",\"b\"]\n"),
+            (".count", "2\n"),
+        ] {
+            assert_eq!(values_at(&object, path).unwrap(), printed);
+        }
+        assert!(values_at(&object, ".urls[2]").is_err());
     }
 
     #[test]

@@ -20,7 +20,8 @@ fn show(value: &Value) -> String {
     }
 }
 
-fn select<'a>(object: &'a Value, path: &str) -> Vec<&'a Value> {
+/// The values that the path selects, without nulls.
+pub(crate) fn select<'a>(object: &'a Value, path: &str) -> Vec<&'a Value> {
     let mut found = vec![object];
     let mut rest = path.trim();
     while !rest.is_empty() && !found.is_empty() {

@@ -7,6 +7,7 @@ mod chaos;
 mod commit_log;
 mod demo;
 mod describe;
+mod example;
 mod get;
 mod jsonpath;
 mod keys;
@@ -64,6 +65,7 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
     runtime.block_on(async {
         match quorate.command {
             Command::Up(args) => up::up(&state, args).await,
+            Command::Example(args) => example::example(&args),
             Command::Get(args) => get::get(&control(&state)?, args).await,
             Command::Describe(args) => describe::describe(&control(&state)?, args).await,
             Command::Apply(args) => change::apply(&control(&state)?, &args).await,

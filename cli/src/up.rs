@@ -60,7 +60,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     )?;
     ensure!(
         !up.node().resources().is_empty(),
-        "nothing to run: {} holds no resource; name one with -f FILE",
+        "nothing to run: {} holds no resource; name one with -f FILE (`quorate example KIND` prints one)",
         up.node().dir.root().display()
     );
 
