@@ -1,6 +1,6 @@
 # The image of everything that Quorate runs: docker build -t quorate.local/quorate:dev .
 #
-# `cargo xtask image` decides what is in it, here and where there is no Docker, so both have the same files.
+# `cargo xtask image` builds the binaries in the release profile and selects the files, with or without Docker.
 FROM rust:1.95.0-bookworm AS build
 # RocksDB's bindings are made by libclang.
 RUN apt-get update \

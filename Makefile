@@ -1,16 +1,22 @@
 # What the README names; `make help` lists the rest.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
-.PHONY: help up test e2e soak gen bench fmt
+.PHONY: help up dist test e2e soak gen bench fmt
 
 prepare := . .ci/prepare
+# Each kind has an example, and a member binary of the same name.
+kinds := $(filter-out operator,$(basename $(notdir $(wildcard examples/*.yaml))))
+DIST_PROFILE ?= release
 
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "make %-6s %s\n", $$1, $$2 }' Makefile
 
-up: ## Build, start examples/raft-cluster.yaml on this machine and show it live
-	@$(prepare) && cargo build --profile fast --locked --workspace --bin quorate $(addprefix --bin quorate-,raft-cluster cache rate-limiter commit-log)
+up: ## Build quorate and every kind, then run examples/raft-cluster.yaml on this machine
+	@$(prepare) && cargo build --profile fast --locked --workspace --bin quorate $(kinds:%=--bin quorate-%)
 	@$(prepare) && exec "$$CARGO_TARGET_DIR/fast/quorate" up -f examples/raft-cluster.yaml
+
+dist: ## Build the release tarball: optimised binaries, examples and charts
+	@$(prepare) && cargo xtask dist --profile $(DIST_PROFILE)
 
 test: ## Run every check and test
 	@.ci/test
@@ -24,7 +30,7 @@ soak: ## Test for hours what `test` and `e2e` test for minutes (PART=name for a 
 gen: ## Write the generated files anew
 	@$(prepare) && cargo xtask gen
 
-bench: ## Measure a RaftCluster of three members on this machine
+bench: ## Measure a RaftCluster of three members on this machine, in the release profile
 	@$(prepare) && cargo xtask bench raft-cluster
 
 fmt: ## Format the sources

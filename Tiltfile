@@ -2,7 +2,7 @@
 
 custom_build(
     'quorate.local/quorate',
-    'cargo xtask image --no-load --tag "$EXPECTED_REF" --output /tmp/quorate.tar && kind load image-archive /tmp/quorate.tar --name quorate',
+    'cargo xtask image --profile fast --no-load --tag "$EXPECTED_REF" --output /tmp/quorate.tar && kind load image-archive /tmp/quorate.tar --name quorate',
     deps=['Cargo.lock', 'Cargo.toml', 'cli', 'lab', 'operator', 'workloads', 'xtask'],
     # The image is in the nodes already, and never in Docker.
     skips_local_docker=True,

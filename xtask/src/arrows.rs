@@ -97,7 +97,7 @@ fn crates(root: &Path) -> Result<Vec<Crate>> {
 }
 
 /// Where a package of ours lies.
-pub fn place(package: &Package, root: &Path) -> Result<Place> {
+fn place(package: &Package, root: &Path) -> Result<Place> {
     let folder = package
         .manifest_path
         .parent()

@@ -6,6 +6,7 @@ mod alerts;
 mod arrows;
 mod bench;
 mod cluster;
+mod dist;
 #[cfg(test)]
 mod documented;
 #[cfg(test)]
@@ -14,7 +15,9 @@ mod forms;
 mod generate;
 mod image;
 mod mutants;
+mod release;
 mod say;
+mod shipped;
 mod soak;
 mod tool;
 mod variants;
@@ -60,9 +63,15 @@ enum Task {
     Bench(bench::Bench),
     /// Makes one image of every binary that users get, without Docker, and loads it into the running cluster.
     #[command(
-        after_help = "Examples:\n  cargo xtask image\n  cargo xtask image --no-load --output quorate.tar\n  cargo xtask image --tag quorate.local/quorate:broken --bin quorate-operator=/tmp/broken"
+        after_help = "Examples:\n  cargo xtask image\n  cargo xtask image --profile fast\n  cargo xtask image --no-load --output quorate.tar\n  cargo xtask image --tag quorate.local/quorate:broken --bin quorate-operator=/tmp/broken"
     )]
     Image(image::Make),
+    /// Builds the release tarball: binaries, examples, packaged charts and documentation.
+    #[command(after_help = "Examples:\n  cargo xtask dist\n  cargo xtask dist --profile fast")]
+    Dist(dist::Dist),
+    /// Records the stored-data fixture of a newly released commit. Needs kcat, Java and Maven.
+    #[command(after_help = "Example:\n  cargo xtask release HEAD")]
+    Release(release::Record),
     /// A real Kubernetes of three nodes on this machine.
     #[command(subcommand)]
     Cluster(cluster::Cluster),
@@ -77,6 +86,8 @@ fn main() -> Result<()> {
         Task::Variants => variants::run(&workspace()?),
         Task::Bench(task) => task.run(&root()?),
         Task::Image(task) => task.run(&workspace()?),
+        Task::Dist(task) => task.run(&workspace()?),
+        Task::Release(task) => task.run(&root()?),
         Task::Cluster(task) => task.run(root),
     }
 }
@@ -86,9 +97,14 @@ fn root() -> Result<PathBuf> {
     Ok(workspace()?.workspace_root.into())
 }
 
-/// Where release binaries are built to.
-fn release_folder() -> Result<PathBuf> {
-    Ok(workspace()?.target_directory.join("release").into())
+/// Cargo's target folder.
+fn target_folder() -> Result<PathBuf> {
+    Ok(workspace()?.target_directory.into())
+}
+
+/// Builds the shipped binaries as users get them, and returns their folder.
+fn build_release() -> Result<PathBuf> {
+    shipped::Profile::Release.build(&workspace()?)
 }
 
 /// Builds the simulator for runs of hours: optimised throughout.

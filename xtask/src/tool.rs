@@ -32,8 +32,8 @@ pub fn path() -> String {
     format!("{given}:/usr/sbin:/sbin:/usr/bin:/bin")
 }
 
-/// cargo. Whoever builds says `--workspace`, as everything else does: with another selection the features of
-/// dependencies, and so all of them, would differ.
+/// A cargo command. Builds in the fast profile pass `--workspace`: another selection changes the features of dependencies
+/// and rebuilds them.
 pub fn cargo(root: &Path) -> Command {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(root);

@@ -72,13 +72,14 @@ impl Bench {
 
 /// What the members of a real resource show, after some requests.
 fn shown(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
-    let release = crate::release_folder()?;
+    // Prometheus is measured, not the members, so the fast profile is enough.
+    let built = crate::shipped::Profile::Fast.build(&crate::workspace()?)?;
     let folder = tempfile::Builder::new()
         .prefix("bench-")
-        .tempdir_in(&release)?;
+        .tempdir_in(&built)?;
     let example = example.to_str().context("a path in UTF-8")?;
     let state = folder.path().join("s");
-    let up = Up::start(&release.join("quorate"), &state, &["-f", example])?;
+    let up = Up::start(&built.join("quorate"), &state, &["-f", example])?;
     let plural = kind.names().plural.as_str();
     up.wait_ready(plural, NAME, DEADLINE)?;
     let resource = up.get(plural, NAME)?;

@@ -98,8 +98,9 @@ fn tar_of(files: &[File]) -> Result<Vec<u8>> {
     Ok(layer.into_inner()?)
 }
 
-fn append(
-    archive: &mut tar::Builder<Vec<u8>>,
+/// Appends a file that belongs to root and has no timestamp.
+pub fn append(
+    archive: &mut tar::Builder<impl std::io::Write>,
     path: impl AsRef<Path>,
     mode: u32,
     data: &[u8],

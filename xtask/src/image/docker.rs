@@ -59,6 +59,7 @@ fn the_dockerfile_builds_with_our_rust_what_xtask_image_makes() {
     };
     assert_eq!(make.directory.as_deref(), Some(Path::new("/image")));
     assert!(!make.no_build);
+    assert_eq!(make.profile, crate::shipped::Profile::Release);
 }
 
 #[test]

@@ -16,10 +16,12 @@ use anyhow::{Context, Result, bail, ensure};
 use cargo_metadata::Metadata;
 use quorate_plan::USER;
 
-pub use archive::{File, Image};
+pub use archive::{File, Image, append};
+pub use program::stripped;
 
+use crate::cluster;
 use crate::say::say;
-use crate::{arrows, cluster, tool};
+use crate::shipped::{self, Profile};
 
 /// The name under which the examples ask for it.
 pub const NAME: &str = "quorate.local/quorate:dev";
@@ -30,6 +32,9 @@ pub struct Make {
     /// The image's name.
     #[arg(long, value_name = "NAME", default_value = NAME)]
     tag: String,
+    /// The cargo profile of the binaries.
+    #[arg(long, value_enum, default_value_t = Profile::Release)]
+    profile: Profile,
     /// Takes this file for a binary: an image that a test breaks.
     #[arg(long, value_name = "BINARY=PATH", value_parser = replacement)]
     bin: Vec<(String, PathBuf)>,
@@ -69,7 +74,7 @@ impl Make {
             "the image is loaded into the running cluster; with --no-load it is only made",
         )?;
         if !self.no_build {
-            build(workspace)?;
+            self.profile.build(workspace)?;
         }
         let image = self.image(workspace)?;
         if let Some(folder) = &self.directory {
@@ -88,8 +93,8 @@ impl Make {
     /// Writes the archive, and says what is in it.
     fn write(&self, image: &Image, workspace: &Metadata) -> Result<PathBuf> {
         let path = self.output.clone().unwrap_or_else(|| {
-            let file = format!("release/{}.tar", self.tag.replace(['/', ':'], "-"));
-            workspace.target_directory.join(file).into()
+            let file = format!("{}.tar", self.tag.replace(['/', ':'], "-"));
+            self.profile.folder(workspace).join(file)
         });
         let (archive, digest) = image.archive()?;
         std::fs::write(&path, &archive)
@@ -108,7 +113,7 @@ impl Make {
 
     /// A layer of what all binaries need, and one for each.
     fn image(&self, workspace: &Metadata) -> Result<Image> {
-        let binaries = shipped(workspace)?;
+        let binaries = shipped::binaries(workspace)?;
         for (name, _) in &self.bin {
             let list = binaries.join(", ");
             ensure!(
@@ -123,7 +128,7 @@ impl Make {
                 continue;
             }
             let path = given.map_or_else(
-                || workspace.target_directory.join("release").join(name).into(),
+                || self.profile.folder(workspace).join(name),
                 |(_, path)| path.clone(),
             );
             if !path.is_file() {
@@ -154,29 +159,6 @@ impl Make {
             layers,
         })
     }
-}
-
-/// cargo shows its progress itself.
-fn build(workspace: &Metadata) -> Result<()> {
-    let built = tool::cargo(workspace.workspace_root.as_std_path())
-        .args(["build", "--release", "--locked", "--workspace", "--bins"])
-        .status()
-        .context("cannot run cargo")?;
-    ensure!(built.success(), "the build failed: see above");
-    Ok(())
-}
-
-/// The binaries that users get, by where their crates lie.
-fn shipped(workspace: &Metadata) -> Result<Vec<String>> {
-    let mut names = Vec::new();
-    for package in &workspace.packages {
-        if arrows::place(package, workspace.workspace_root.as_std_path())?.is_shipped() {
-            let binaries = package.targets.iter().filter(|target| target.is_bin());
-            names.extend(binaries.map(|target| target.name.clone()));
-        }
-    }
-    names.sort();
-    Ok(names)
 }
 
 /// The user's name, for programs that look it up.
@@ -226,22 +208,9 @@ mod tests {
     /// This test's own program, in place of every binary: so that none must have been built.
     fn replaced() -> Vec<String> {
         let program = std::env::current_exe().unwrap();
-        let names = shipped(&crate::workspace().unwrap()).unwrap();
+        let names = shipped::binaries(&crate::workspace().unwrap()).unwrap();
         let bin = |name: &String| format!("--bin={name}={}", program.display());
         names.iter().map(bin).collect()
-    }
-
-    #[test]
-    fn members_and_cli_are_shipped_and_we_are_not() {
-        let names = shipped(&crate::workspace().unwrap()).unwrap();
-        assert!(
-            names.contains(&"quorate".into()) && names.contains(&"quorate-raft-cluster".into())
-        );
-        assert!(
-            !names
-                .iter()
-                .any(|name| name.contains("xtask") || name.contains("sim"))
-        );
     }
 
     #[test]

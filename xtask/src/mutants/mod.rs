@@ -97,7 +97,7 @@ impl Mutants {
     /// Tries one after the other until the time is over.
     pub fn run(&self, root: &Path) -> Result<()> {
         let known = known::read(root)?;
-        let tree = crate::release_folder()?.join("../mutants").join("tree");
+        let tree = crate::target_folder()?.join("mutants/tree");
         let mut mutants = write(root, &tree)?;
         let all = mutants.len();
         let is_gone = |name: &&String| !mutants.iter().any(|mutant| mutant.name == **name);

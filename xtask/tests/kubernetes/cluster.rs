@@ -97,7 +97,7 @@ pub fn foreign() -> Option<String> {
 
 /// Makes an image of the binaries that are built, and loads it into every node.
 pub fn load_image(arguments: &[&str]) -> Result<()> {
-    let make = [&["image", "--no-build"], arguments].concat();
+    let make = [&["image", "--profile=fast", "--no-build"], arguments].concat();
     let Some(load) = foreign() else {
         println!("{}", run(xtask(&make))?);
         return Ok(());

@@ -35,7 +35,7 @@ fn ten_runs_of_a_pods_deletion_and_a_nodes_loss() -> Result<()> {
     let demo = example.judge()?;
     // On the cluster and beside it, with the same machine to share.
     let endpoints = demo.endpoints()?.join(",");
-    let bench = "bench raft-cluster --seconds 5 --clients 1,100 --failovers 0";
+    let bench = "bench raft-cluster --profile fast --seconds 5 --clients 1,100 --failovers 0";
     let bench: Vec<_> = bench.split(' ').collect();
     println!("through the cluster");
     let through = ["--endpoints", endpoints.as_str()];

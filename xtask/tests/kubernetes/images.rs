@@ -29,7 +29,7 @@ fn of_our_image(name: &str, node: &str, command: &[&str]) -> Value {
 
 pub fn our_image_runs_on_every_node_and_has_no_shell(cluster: &Cluster) -> Result<()> {
     let cluster = &cluster.make("images")?;
-    let said = run(xtask(&["image", "--no-build"]))?;
+    let said = run(xtask(&["image", "--profile=fast", "--no-build"]))?;
     println!("{said}");
     let mut words = said.split([' ', ',']);
     let digest = words

@@ -122,7 +122,7 @@ struct Row {
 impl Bench {
     /// Runs it.
     pub fn run(&self, root: &Path) -> Result<()> {
-        let release = crate::release_folder()?;
+        let release = crate::build_release()?;
         let clients = clients(root)?;
         let mut out = Out::default();
         out.line(&format!(

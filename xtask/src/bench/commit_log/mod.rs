@@ -113,7 +113,7 @@ struct Row<'a> {
 impl Bench {
     /// Runs it.
     pub fn run(&self) -> Result<()> {
-        let release = crate::release_folder()?;
+        let release = crate::build_release()?;
         let (kafka, clients) = (Kafka::get()?, Clients::build(&release)?);
         let mut out = Out::default();
         out.line(&format!(

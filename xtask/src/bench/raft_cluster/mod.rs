@@ -17,6 +17,7 @@ use tokio::runtime::Runtime;
 use super::load::{Load, Pace, Report};
 use super::out::Out;
 use super::probe;
+use crate::shipped::Profile;
 use client::Registers;
 
 const NAME: &str = "demo";
@@ -47,6 +48,9 @@ pub struct Bench {
     /// Measures members that run already, at these URLs for clients, and neither kills nor looks into them.
     #[arg(long, value_name = "URL,...", value_delimiter = ',')]
     endpoints: Vec<String>,
+    /// The cargo profile of the members that it starts.
+    #[arg(long, value_enum, default_value_t = Profile::Release)]
+    profile: Profile,
     /// Where the report goes as well.
     #[arg(long)]
     output: Option<PathBuf>,
@@ -59,11 +63,13 @@ impl Bench {
             .worker_threads(2)
             .enable_all()
             .build()?;
-        let release = crate::release_folder()?;
         // Beside the binaries: the same disk as a user's, and not a tmpfs.
         let folder = tempfile::Builder::new()
             .prefix("bench-")
-            .tempdir_in(&release)?;
+            .tempdir_in(crate::target_folder()?)?;
+        // Before the first probe of the disk, which a build would disturb.
+        let build = || self.profile.build(&crate::workspace()?);
+        let built = self.endpoints.is_empty().then(build).transpose()?;
         let mut out = Out::default();
         out.line(&format!(
             "RaftCluster, 3 members, {} cores, fsync on, 8 B keys, {} B values, requests spread over the members",
@@ -71,10 +77,10 @@ impl Bench {
             self.value_bytes
         ))?;
         out.line(&probe::fsync(folder.path(), "before")?)?;
-        if self.endpoints.is_empty() {
+        if let Some(built) = built {
             let resource = root.join("examples/raft-cluster.yaml");
             let up = Up::start(
-                &release.join("quorate"),
+                &built.join("quorate"),
                 &folder.path().join("s"),
                 &["-f", resource.to_str().context("a path in UTF-8")?],
             )?;

@@ -90,7 +90,7 @@ impl Bench {
             let ended = cargo.status().context("cannot run cargo")?;
             ensure!(ended.success(), "the bench failed: see above");
         }
-        let release = crate::release_folder()?;
+        let release = crate::build_release()?;
         let folder = tempfile::Builder::new()
             .prefix("bench-")
             .tempdir_in(&release)?;

@@ -1,0 +1,85 @@
+//! The binaries that users get, and how they are built for the tarball, the image and the benchmarks.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use cargo_metadata::{Metadata, Package};
+
+use crate::tool;
+
+/// The package that holds every shipped binary.
+pub const PACKAGE: &str = "quorate-cli";
+
+/// A cargo profile of the workspace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum Profile {
+    /// Fully optimised: what users get.
+    Release,
+    /// Quicker to build, with an unoptimised operator and CLI: for development and tests.
+    Fast,
+}
+
+impl Profile {
+    /// The name of the profile, and of its output folder.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Release => "release",
+            Self::Fast => "fast",
+        }
+    }
+
+    /// The folder that holds the profile's binaries.
+    pub fn folder(self, workspace: &Metadata) -> PathBuf {
+        workspace.target_directory.join(self.name()).into()
+    }
+
+    /// Builds the shipped binaries and returns their folder.
+    pub fn build(self, workspace: &Metadata) -> Result<PathBuf> {
+        let mut cargo = tool::cargo(workspace.workspace_root.as_std_path());
+        cargo.args(["build", "--locked", "--profile", self.name()]);
+        // The package selection decides the features of dependencies, and so which builds can be reused.
+        match self {
+            // As `cargo install` selects. It also keeps the test-only features of other packages out.
+            Self::Release => cargo.args(["--package", PACKAGE]),
+            // As `make up` and `make test` select.
+            Self::Fast => cargo.arg("--workspace"),
+        };
+        for name in binaries(workspace)? {
+            cargo.args(["--bin", &name]);
+        }
+        let status = cargo.status().context("cannot run cargo")?;
+        ensure!(status.success(), "the build failed: see above");
+        Ok(self.folder(workspace))
+    }
+}
+
+/// The metadata of [`PACKAGE`].
+pub fn package(workspace: &Metadata) -> Result<&Package> {
+    let mut packages = workspace.packages.iter();
+    let found = packages.find(|package| *package.name == PACKAGE);
+    found.with_context(|| format!("the workspace has no package {PACKAGE}"))
+}
+
+/// The names of the shipped binaries, sorted.
+pub fn binaries(workspace: &Metadata) -> Result<Vec<String>> {
+    let targets = package(workspace)?.targets.iter();
+    let binaries = targets.filter(|target| target.is_bin());
+    let mut names: Vec<_> = binaries.map(|target| target.name.clone()).collect();
+    names.sort();
+    Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cli_the_operator_and_every_kind_are_shipped_and_nothing_else() {
+        let kinds = quorate_plan::kinds().iter();
+        let members = kinds.map(|kind| format!("quorate-{}", kind.marks().app));
+        let others = ["quorate", "quorate-operator"].map(str::to_owned);
+        let mut expected: Vec<_> = members.chain(others).collect();
+        expected.sort();
+        assert_eq!(binaries(&crate::workspace().unwrap()).unwrap(), expected);
+    }
+}
