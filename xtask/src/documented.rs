@@ -65,7 +65,8 @@ fn every_file_that_a_page_gives_to_a_command_or_links_to_exists() {
     for (page, text) in pages() {
         let typed = typed(&text);
         for option in [" -f ", " --config "] {
-            for file in after(&typed, option, &[' ', '\n']) {
+            // `-` is standard input.
+            for file in after(&typed, option, &[' ', '\n']).filter(|file| *file != "-") {
                 exists(&page, &root, file);
             }
         }

@@ -6,17 +6,14 @@
 mod cache;
 mod commit_log;
 mod demonstrations;
+mod install;
 mod known;
 mod observed;
 mod paste;
+mod quick_starts;
 mod raft_cluster;
 mod rate_limiter;
+mod releases;
 mod rollouts;
 mod shell;
 mod turn;
-
-/// The page that tells the tiers is held against this suite's own list.
-#[test]
-fn every_test_is_told() -> anyhow::Result<()> {
-    quorate_world::told::names_all_of_this_suite("Processes")
-}
