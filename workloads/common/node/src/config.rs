@@ -84,7 +84,10 @@ pub fn load_from<S: Settings>(
     let mut values = Vec::new();
     for arg in settings(&command) {
         let id = arg.get_id().as_str();
-        let variable = || given(environment, id).map(|value| (value, "environment"));
+        let variable = || {
+            let value = ids(arg).find_map(|id| given(environment, &id));
+            value.map(|value| (value, "environment"))
+        };
         let key = || file.get(id).map(|value| (value.into(), "file"));
         let flag = flags.get(id).map(|value| (value.into(), "flag"));
         let Some((value, source)) = flag.or_else(variable).or_else(key) else {
@@ -147,6 +150,14 @@ fn settings(command: &Command) -> impl Iterator<Item = &Arg> {
     command
         .get_arguments()
         .filter(|arg| !matches!(arg.get_id().as_str(), CONFIG | PRINT | "help" | "version"))
+}
+
+/// The field name of a setting, then its former names. A `visible_alias` keeps a renamed setting's old flag, variable and file key.
+fn ids(arg: &Arg) -> impl Iterator<Item = String> {
+    let aliases = arg.get_visible_aliases().unwrap_or_default();
+    std::iter::once(arg.get_id().as_str())
+        .chain(aliases)
+        .map(|name| name.replace('-', "_"))
 }
 
 /// A variable that is set to nothing counts as not set: manifests often have such lines.

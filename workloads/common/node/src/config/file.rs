@@ -36,12 +36,14 @@ pub(super) fn read(path: &Path, command: &Command, faults: &mut Faults) -> Value
         }
     };
     let ids: BTreeMap<String, &str> = settings(command)
-        .map(|arg| arg.get_id().as_str())
-        .map(|id| (Names::of(id).key, id))
+        .flat_map(|arg| super::ids(arg).map(|id| (Names::of(&id).key, arg.get_id().as_str())))
         .collect();
     let mut known = Values::new();
     for (key, value) in values {
         match ids.get(&key) {
+            Some(id) if value.is_some() && known.contains_key(*id) => {
+                faults.add(id, "is in the file under two names; remove the old one");
+            }
             Some(id) => known.extend(value.map(|value| ((*id).to_owned(), value))),
             None => faults.add(
                 super::CONFIG,
