@@ -1,9 +1,10 @@
 //! `cargo xtask gen`: the files that are made from the types, `crds/`, `charts/`, `docs/reference/` and examples/operator.yaml, and
-//! from the examples, `slo/`.
+//! from the examples, `slo/`. It also records the released surface.
 
 mod charts;
 mod page;
 pub mod slo;
+mod surface;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -37,9 +38,15 @@ type Files = BTreeMap<PathBuf, String>;
 impl Gen {
     /// Writes the files, or checks them.
     pub fn run(&self, root: &Path) -> Result<()> {
-        let wanted = generated(root)?;
-        let found = existing(root)?;
-        let changes = changes(&wanted, &found);
+        let mut wanted = generated(root)?;
+        let surface = surface::text(&crate::workspace()?, &wanted, MARK)?;
+        wanted.insert(surface::FILE.into(), surface);
+        self.apply(root, &wanted)
+    }
+
+    /// Makes the generated files on disk equal `wanted`, or checks that they do.
+    fn apply(&self, root: &Path, wanted: &Files) -> Result<()> {
+        let changes = changes(wanted, &existing(root)?);
         if self.check {
             for (path, diff) in &changes {
                 eprintln!("{}:\n{diff}", path.display());
@@ -203,7 +210,7 @@ mod tests {
         let files = generated(folder.path()).unwrap();
         let of_all = 16;
         assert_eq!(files.len(), of_kinds + of_all, "{:?}", files.keys());
-        let run = |check| Gen { check }.run(folder.path());
+        let run = |check| Gen { check }.apply(folder.path(), &files);
         assert!(run(true).is_err());
         run(false).unwrap();
         run(true).unwrap();

@@ -1,0 +1,149 @@
+//! The released surface: every name that users may depend on, extracted from the product. See docs/compatibility.md.
+
+mod alerts;
+mod commands;
+mod index;
+mod metrics;
+mod reasons;
+mod record;
+mod routes;
+mod schemas;
+mod sources;
+mod status;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use cargo_metadata::Metadata;
+use quorate_world::release::Release;
+use serde_json::Value;
+
+use index::Index;
+pub use record::FILE;
+use sources::Sources;
+
+/// The first word of every entry. An empty category means that its extractor is broken.
+const CATEGORIES: [&str; 12] = [
+    "alert",
+    "chart",
+    "command",
+    "condition",
+    "config",
+    "crd",
+    "env",
+    "member-status",
+    "metric",
+    "reason",
+    "recording-rule",
+    "route",
+];
+
+/// The new text of [`FILE`]. Fails if a recorded entry is no longer in the product.
+pub fn text(
+    workspace: &Metadata,
+    generated: &BTreeMap<PathBuf, String>,
+    mark: &str,
+) -> Result<String> {
+    let mut entries = from_generated(generated)?;
+    entries.extend(from_sources(workspace)?);
+    entries.extend(commands::entries(workspace)?);
+    check_categories(&entries)?;
+    let root = workspace.workspace_root.as_std_path();
+    let releases = Release::all(root)?;
+    let commits: Vec<&str> = releases.iter().map(|release| &*release.commit).collect();
+    record::update(root, &commits, &entries, mark)
+}
+
+fn from_generated(generated: &BTreeMap<PathBuf, String>) -> Result<BTreeSet<String>> {
+    let mut entries = BTreeSet::new();
+    for (path, text) in generated {
+        let yaml = || serde_saphyr::from_str::<Value>(text);
+        let parts: Vec<&str> = path.iter().filter_map(|part| part.to_str()).collect();
+        match parts[..] {
+            ["crds", _] => entries.extend(schemas::crd(&yaml()?)),
+            ["charts", chart, "values.schema.json"] => {
+                entries.extend(schemas::chart(chart, &serde_json::from_str(text)?));
+            }
+            ["slo", file] => {
+                if let Some((component, "yaml")) = file.split_once('.') {
+                    entries.extend(alerts::of_rules(component, &yaml()?));
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(entries)
+}
+
+fn from_sources(workspace: &Metadata) -> Result<BTreeSet<String>> {
+    let sources = Sources::read(workspace)?;
+    let mut entries = BTreeSet::new();
+    let operator = sources.with_dependencies(Path::new("operator/manager"));
+    let operator = Index::new(&operator);
+    entries.extend(reasons::entries(&operator));
+    entries.extend(alerts::of_sources(&operator));
+    entries.extend(served("operator", &operator)?);
+
+    let wire = sources.with_dependencies(Path::new("operator/wire"));
+    entries.extend(status::entries(&wire)?);
+
+    for kind in quorate_plan::kinds() {
+        let component = kind.marks().app;
+        let modules = sources.with_dependencies(&Path::new("workloads").join(component));
+        entries.extend(served(component, &Index::new(&modules))?);
+        let refusals = kind.refusals().iter();
+        entries.extend(refusals.map(|refusal| format!("reason {}", refusal.name())));
+    }
+    Ok(entries)
+}
+
+/// The metrics and routes of the operator or of one kind's members.
+fn served(component: &str, index: &Index<'_>) -> Result<Vec<String>> {
+    let metrics = metrics::entries(component, index).context("cannot list the metrics")?;
+    let routes = routes::entries(component, index).context("cannot list the HTTP routes")?;
+    ensure!(!metrics.is_empty(), "found no metric of {component}");
+    ensure!(!routes.is_empty(), "found no HTTP route of {component}");
+    Ok([metrics, routes].concat())
+}
+
+fn check_categories(entries: &BTreeSet<String>) -> Result<()> {
+    for category in CATEGORIES {
+        let prefix = format!("{category} ");
+        ensure!(
+            entries.iter().any(|entry| entry.starts_with(&prefix)),
+            "found no `{category}` entry: fix its extractor in xtask/src/generate/surface"
+        );
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_category_fails() {
+        let mut entries = BTreeSet::from(CATEGORIES.map(|category| format!("{category} x")));
+        check_categories(&entries).unwrap();
+        entries.remove("metric x");
+        let error = check_categories(&entries).unwrap_err().to_string();
+        assert!(error.contains("no `metric` entry"), "{error}");
+    }
+
+    #[test]
+    fn a_component_has_the_entries_of_its_dependencies_and_none_of_tests() {
+        let entries = from_sources(&crate::workspace().unwrap()).unwrap();
+        for entry in [
+            "route cache GET /status",
+            "route operator GET /metrics",
+            "metric raft-cluster quorate_group_peer_lag_entries label peer",
+            "reason QuorumAtRisk",
+        ] {
+            assert!(entries.contains(entry), "{entry}");
+        }
+        for entry in ["route operator GET /status", "route cache GET /"] {
+            assert!(!entries.contains(entry), "{entry}");
+        }
+    }
+}
