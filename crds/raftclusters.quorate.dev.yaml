@@ -851,6 +851,11 @@ spec:
                 description: The leader's name (the pod's).
                 nullable: true
                 type: string
+              legacyNames:
+                description: |-
+                  True for a cluster created by the first release. Its objects keep their names (`NAME`, `NAME-client`), without the
+                  `-rcl` that newer clusters have.
+                type: boolean
               members:
                 default: []
                 description: Each member as it reports itself, with what the leader knows of it.
