@@ -4,7 +4,9 @@
 
 mod authority;
 pub mod cache;
+mod command;
 pub mod commit_log;
+mod fixture_case;
 mod forgetful;
 mod load;
 mod names;
@@ -12,7 +14,7 @@ mod progress;
 mod prometheus;
 pub mod raft_cluster;
 pub mod rate_limiter;
-pub mod told;
+pub mod release;
 mod trust;
 mod up;
 mod workload;

@@ -15,7 +15,8 @@ const SHARED: [&str; 5] = [
 ];
 
 /// Here kinds are hung in; nothing else is said of them.
-const REGISTRIES: [&str; 6] = [
+const REGISTRIES: [&str; 7] = [
+    "lab/world/src/release/cases.rs",
     "operator/api/src/lib.rs",
     "cli/src/demo/mod.rs",
     "operator/plan/src/registry.rs",

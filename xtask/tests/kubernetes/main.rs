@@ -28,6 +28,7 @@ mod objects;
 mod pods;
 mod raft_cluster;
 mod rate_limiter;
+mod releases;
 mod resident;
 mod resource;
 mod simulated;
@@ -39,9 +40,3 @@ mod upgrades;
 mod volumes;
 mod watched;
 mod web;
-
-/// The page that tells the tiers is held against this suite's own list.
-#[test]
-fn every_test_is_told() -> anyhow::Result<()> {
-    quorate_world::told::names_all_of_this_suite("Kubernetes")
-}

@@ -1,5 +1,7 @@
 //! Clients of a Cache that others wrote (redis-py), and their judge: no key has less than was acknowledged, or more than was written.
 
+pub(crate) mod fixture;
+
 use std::io::{BufRead, BufReader, Write};
 use std::net::IpAddr;
 use std::process::{Child, ChildStdin, Stdio};

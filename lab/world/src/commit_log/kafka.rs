@@ -29,9 +29,7 @@ impl Kafka {
     /// Maven is missing, or cannot get them.
     pub fn get() -> Result<Self> {
         let version = Self::VERSION;
-        let home = std::env::var("HOME").context("HOME is not set")?;
-        let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
-        let folder = Path::new(&cache).join(format!("quorate/tools/kafka-{version}"));
+        let folder = crate::command::cache()?.join(format!("tools/kafka-{version}"));
         let libraries = folder.join("libraries");
         if !libraries.is_dir() {
             std::fs::create_dir_all(&folder)?;

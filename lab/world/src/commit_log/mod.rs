@@ -1,5 +1,6 @@
 //! Clients of a CommitLog that others wrote (kcat), and their judge: of rising numbers each is there, once and in order.
 
+pub(crate) mod fixture;
 mod kafka;
 mod witness;
 mod writer;

@@ -2,6 +2,7 @@
 
 pub mod canary;
 mod clients;
+pub(crate) mod fixture;
 mod judge;
 
 use std::time::Duration;

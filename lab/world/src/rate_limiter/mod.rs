@@ -1,6 +1,8 @@
 //! A client of a RateLimiter (curl), and its judge: nobody is let through more often than the limit says, but for what members that
 //! were lost had counted.
 
+pub(crate) mod fixture;
+
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

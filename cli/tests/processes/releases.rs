@@ -1,0 +1,237 @@
+//! Data and running resources of earlier releases, under the working tree's `quorate up`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_world::raft_cluster::ClientOptions;
+use quorate_world::release::{Build, Host, Release, Upgrade};
+use quorate_world::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::turn::{quorate, turn};
+
+const NAME: &str = "demo";
+const DEADLINE: Duration = Duration::from_secs(180);
+/// The clients' pause between operations: these tests take minutes.
+const REST: Duration = Duration::from_millis(20);
+const OLD_IMAGE: &str = "quorate:released";
+const NEW_IMAGE: &str = "quorate:working-tree";
+
+/// Cargo runs tests in their package's folder.
+fn releases() -> Result<Vec<Release>> {
+    let releases = Release::all(&Path::new("..").canonicalize()?)?;
+    ensure!(releases.len() >= 2, "fixtures are missing: {releases:?}");
+    Ok(releases)
+}
+
+#[test]
+fn the_data_of_every_release_opens_whole() -> Result<()> {
+    let _turn = turn();
+    for release in releases()? {
+        let folder = tempfile::tempdir()?;
+        let state = folder.path().join("state");
+        release.fixture().restore(&state)?;
+        let up = Up::start(&quorate(), &state, &[])?;
+        release.fixture().verify(&up).context(release.commit)?;
+    }
+    Ok(())
+}
+
+/// The second release could not open the first one's RaftClusters, and started empty members beside them.
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn data_that_the_second_release_failed_to_open_is_whole() -> Result<()> {
+    let (_turn, releases, folder) = (turn(), releases()?, tempfile::tempdir()?);
+    let (fixture, state) = (releases[0].fixture(), folder.path().join("state"));
+    fixture.restore(&state)?;
+    let mut second = Up::start(&releases[1].build()?.binary("quorate"), &state, &[])?;
+    let has_duplicate = |up: &Up| Ok(up.members()?.iter().any(|it| it.name.contains("-rcl-")));
+    second.wait("empty members run", DEADLINE, || has_duplicate(&second))?;
+    second.stop(Signal::TERM, DEADLINE)?;
+    let up = Up::start(&quorate(), &state, &[])?;
+    fixture.verify(&up)?;
+    ensure!(!has_duplicate(&up)?, "{:?}", up.members()?);
+    Ok(())
+}
+
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
+    let clients = ClientOptions {
+        rest: REST,
+        ..ClientOptions::default()
+    };
+    upgrade(
+        "RaftCluster",
+        "quorate-raft-cluster",
+        &json!({ "members": 3 }),
+        &clients,
+    )
+}
+
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn a_cache_is_upgraded_from_every_release() -> Result<()> {
+    let spec = json!({
+        "mode": "Cluster", "shards": 2, "replicas": 1, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
+    });
+    let clients = cache::Clients {
+        rest: REST,
+        ..cache::Clients::default()
+    };
+    upgrade("Cache", "quorate-cache", &spec, &clients)
+}
+
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
+    let clients = rate_limiter::Questions {
+        rest: REST,
+        faults: 0,
+    };
+    upgrade(
+        "RateLimiter",
+        "quorate-rate-limiter",
+        &rate_limiter::spec(),
+        &clients,
+    )
+}
+
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
+    let clients = commit_log::Numbers {
+        rest: REST,
+        ..commit_log::Numbers::default()
+    };
+    for brokers in [3, 1] {
+        upgrade(
+            "CommitLog",
+            "quorate-commit-log",
+            &json!({ "brokers": brokers }),
+            &clients,
+        )?;
+    }
+    Ok(())
+}
+
+/// From every release that has the kind.
+fn upgrade(
+    kind: &str,
+    binary: &str,
+    spec: &Value,
+    clients: &(impl Workload + Clone),
+) -> Result<()> {
+    let _turn = turn();
+    for release in releases()? {
+        let build = release.build()?;
+        if build.binary(binary).is_file() {
+            let name = format!("{kind} from {}", release.commit);
+            let mut resource = json!({
+                "apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": { "name": NAME }, "spec": spec,
+            });
+            resource["spec"]["image"] = json!(OLD_IMAGE);
+            upgrade_from(&name, &build, binary, &resource, clients.clone()).context(name)?;
+        }
+    }
+    Ok(())
+}
+
+fn upgrade_from(
+    name: &str,
+    build: &Build,
+    binary: &str,
+    resource: &Value,
+    clients: impl Workload,
+) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (file, state) = (
+        folder.path().join("resource.json"),
+        folder.path().join("state"),
+    );
+    std::fs::write(&file, resource.to_string())?;
+    let file = file.to_str().context("a path in UTF-8")?;
+    let kind = resource["kind"]
+        .as_str()
+        .context("a kind")?
+        .to_ascii_lowercase();
+    // Any other image is the binary beside `quorate`.
+    let image = format!("--image={OLD_IMAGE}={}", build.binary(binary).display());
+
+    let mut old = Up::start(&build.binary("quorate"), &state, &[&image, "-f", file])?;
+    old.wait_ready(&kind, NAME, DEADLINE)?;
+    let members = old.members()?.len();
+    let load = Load::start(name, old.endpoints(&kind, NAME)?, clients)?;
+    // Members outlive a killed `up`, and the next one adopts them.
+    old.stop(Signal::KILL, DEADLINE)?;
+    let up = Up::start(&quorate(), &state, &[&image])?;
+    up.wait_ready(&kind, NAME, DEADLINE)?;
+
+    let host = Local {
+        up: &up,
+        kind: &kind,
+        file,
+    };
+    let upgrade = Upgrade {
+        host: &host,
+        old_image: OLD_IMAGE,
+        new_image: NEW_IMAGE,
+        members,
+    };
+    upgrade.run(|step, run| load.window(step, Expect::Service, run).map(drop))?;
+    let current = quorate().with_file_name(binary).canonicalize()?;
+    for member in up.members()? {
+        let runs = std::fs::read_link(format!("/proc/{}/exe", member.pid))?;
+        ensure!(runs == current, "{} runs {}", member.name, runs.display());
+    }
+    load.finish(&up.endpoints(&kind, NAME)?)
+}
+
+/// The only resource of an `up`, and its manifest.
+struct Local<'a> {
+    up: &'a Up,
+    kind: &'a str,
+    file: &'a str,
+}
+
+impl Local<'_> {
+    fn list(&self, plural: &str) -> Result<Vec<Value>> {
+        let mut list: Value = serde_json::from_str(&self.up.run(&["get", plural, "-o", "json"])?)?;
+        Ok(serde_json::from_value(list["items"].take())?)
+    }
+}
+
+impl Host for Local<'_> {
+    fn resource(&self) -> Result<Value> {
+        self.up.get(self.kind, NAME)
+    }
+
+    fn pods(&self) -> Result<Vec<Value>> {
+        self.list("pods")
+    }
+
+    fn claims(&self) -> Result<Vec<Value>> {
+        self.list("persistentvolumeclaims")
+    }
+
+    fn patch(&self, spec: &Value) -> Result<()> {
+        let mut manifest: Value = serde_json::from_slice(&std::fs::read(self.file)?)?;
+        for (field, value) in spec.as_object().context("a spec")? {
+            manifest["spec"][field] = value.clone();
+        }
+        std::fs::write(self.file, manifest.to_string())?;
+        self.up.run(&["apply", "-f", self.file]).map(drop)
+    }
+
+    fn rollout(&self, command: &str) -> Result<()> {
+        self.up
+            .run(&["rollout", command, self.kind, NAME])
+            .map(drop)
+    }
+
+    fn delete_pod(&self, name: &str) -> Result<()> {
+        self.up.run(&["delete", "pod", name]).map(drop)
+    }
+}

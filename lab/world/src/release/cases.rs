@@ -1,0 +1,15 @@
+//! The resources in a fixture. Each kind adds its own here.
+
+use crate::fixture_case::Case;
+use crate::{cache, commit_log, raft_cluster, rate_limiter};
+
+/// Of every kind, standalone and clustered.
+pub(super) fn all() -> Vec<Case> {
+    let kinds = [
+        raft_cluster::fixture::cases(),
+        cache::fixture::cases(),
+        rate_limiter::fixture::cases(),
+        commit_log::fixture::cases(),
+    ];
+    kinds.into_iter().flatten().collect()
+}

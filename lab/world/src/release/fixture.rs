@@ -1,0 +1,187 @@
+//! Stored-data fixtures: a state folder written by a release, and the contents that the release itself read from it.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::Signal;
+use serde_json::{Map, Value, json};
+
+use super::{Build, cases};
+use crate::Up;
+use crate::command::output;
+use crate::fixture_case::DEADLINE;
+
+const ARCHIVE: &str = "state.tar.gz";
+const CONTENTS: &str = "contents.json";
+
+/// The folder of one release's fixture.
+#[derive(Clone, Debug)]
+pub struct Fixture(PathBuf);
+
+impl Fixture {
+    pub(super) fn at(folder: PathBuf) -> Self {
+        Self(folder)
+    }
+
+    /// Where it is.
+    #[must_use]
+    pub fn folder(&self) -> &Path {
+        &self.0
+    }
+
+    /// Has the release store data in every kind that it knows, stops it, and archives its state folder. `scratch` is an
+    /// empty folder.
+    ///
+    /// # Errors
+    /// When a resource does not serve, or a client is missing.
+    pub fn record(&self, build: &Build, scratch: &Path) -> Result<()> {
+        let mut cases = cases::all();
+        cases.retain(|case| build.binary(case.binary).is_file());
+        let manifests = cases
+            .iter()
+            .map(|case| format!("---\n{}\n", case.manifest()));
+        let (file, state) = (scratch.join("resources.yaml"), scratch.join("state"));
+        std::fs::write(&file, manifests.collect::<String>())?;
+        let arguments = ["-f", file.to_str().context("a path in UTF-8")?];
+        let mut up = Up::start(&build.binary("quorate"), &state, &arguments)?;
+        let mut contents = Map::new();
+        for case in &cases {
+            case.wait_ready(&up)?;
+            (case.write)(&up, case).with_context(|| case.key())?;
+            up.wait(&format!("{} is read", case.key()), DEADLINE, || {
+                contents.insert(case.key(), (case.read)(&up, case)?);
+                Ok(true)
+            })?;
+        }
+        let expected = json!({ "resources": contents, "objects": objects(&up)? });
+        let stopped = up.stop(Signal::TERM, DEADLINE)?;
+        ensure!(stopped.success(), "quorate up: {stopped}");
+
+        std::fs::create_dir_all(&self.0)?;
+        // Log segments are preallocated: as sparse files they unpack quickly.
+        let sparse = scratch.join("sparse");
+        let mut copy = Command::new("cp");
+        output(
+            copy.args(["-a", "--sparse=always"])
+                .arg(&state)
+                .arg(&sparse),
+        )?;
+        let mut tar = Command::new("tar");
+        tar.args(["--create", "--gzip", "--sparse", "--sort=name"]);
+        tar.args(["--owner=0", "--group=0", "--numeric-owner"]);
+        // folder.json and pods/ tie the folder to this machine, and `up` writes them again. The rest are logs.
+        let excluded = ["./folder.json", "./pods", "./logs", "LOG*"];
+        tar.args(excluded.map(|path| format!("--exclude={path}")));
+        tar.arg("--file").arg(self.0.join(ARCHIVE));
+        output(tar.arg("--directory").arg(&sparse).arg("."))?;
+        Ok(std::fs::write(
+            self.0.join(CONTENTS),
+            format!("{expected:#}\n"),
+        )?)
+    }
+
+    /// Unpacks the state folder to `state`.
+    ///
+    /// # Errors
+    /// When tar fails.
+    pub fn restore(&self, state: &Path) -> Result<()> {
+        std::fs::create_dir_all(state)?;
+        let mut tar = Command::new("tar");
+        tar.args(["--extract", "--no-same-owner", "--file"]);
+        output(tar.arg(self.0.join(ARCHIVE)).arg("--directory").arg(state)).map(drop)
+    }
+
+    /// Checks that an `up` on the restored folder serves exactly what the release stored, from the same volumes.
+    ///
+    /// # Errors
+    /// Names the first difference.
+    pub fn verify(&self, up: &Up) -> Result<()> {
+        let expected: Value = serde_json::from_slice(&std::fs::read(self.0.join(CONTENTS))?)?;
+        let resources = expected["resources"].as_object().context("resources")?;
+        ensure!(!resources.is_empty(), "the fixture has no resources");
+        let cases = cases::all();
+        for (key, contents) in resources {
+            let case = cases.iter().find(|case| case.key() == *key);
+            let case = case.with_context(|| format!("no case reads {key}"))?;
+            case.wait_ready(up)?;
+            // Followers and coordinators may still be loading.
+            up.wait(&format!("{key} has its contents"), DEADLINE, || {
+                compare(key, contents, &(case.read)(up, case)?).map(|()| true)
+            })?;
+        }
+        up.wait("the same objects", DEADLINE, || {
+            let mut found = objects(up)?;
+            // A later release may add Services.
+            let services = &expected["objects"]["services"];
+            if let Some(found) = found["services"].as_object_mut() {
+                found.retain(|name, _| services.get(name).is_some());
+            }
+            compare("objects", &expected["objects"], &found).map(|()| true)
+        })
+    }
+}
+
+/// The objects that must survive an upgrade.
+fn objects(up: &Up) -> Result<Value> {
+    let mut objects = json!({});
+    for plural in ["statefulsets", "persistentvolumeclaims", "services"] {
+        let list: Value = serde_json::from_str(&up.run(&["get", plural, "-o", "json"])?)?;
+        for object in list["items"].as_array().context("a list has items")? {
+            let name = object["metadata"]["name"].as_str().context("a name")?;
+            objects[plural][name] = json!(identity(object));
+        }
+    }
+    Ok(objects)
+}
+
+/// An object's UID. A claim also has its member's identity, which changes when the member is wiped and copies its data from
+/// the others.
+pub(super) fn identity(object: &Value) -> String {
+    let metadata = &object["metadata"];
+    let ids = [
+        &metadata["uid"],
+        &metadata["annotations"]["quorate.dev/incarnation"],
+    ];
+    let ids: Vec<_> = ids.into_iter().filter_map(Value::as_str).collect();
+    ids.join(" ")
+}
+
+/// Fails with the path of the first difference.
+fn compare(path: &str, expected: &Value, found: &Value) -> Result<()> {
+    match (expected, found) {
+        _ if expected == found => Ok(()),
+        (Value::Object(one), Value::Object(other)) => {
+            for key in one.keys().chain(other.keys()) {
+                compare(&format!("{path}/{key}"), &expected[key], &found[key])?;
+            }
+            bail!("{path}: expected {expected}, found {found}")
+        }
+        _ => bail!("{path}: expected {expected}, found {found}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_a_changed_and_an_extra_value_are_named() {
+        let expected = json!({ "keys": { "a": "1", "b": "2" } });
+        assert!(compare("x", &expected, &expected).is_ok());
+        for (keys, difference) in [
+            (json!({ "a": "1" }), r#"x/keys/b: expected "2", found null"#),
+            (
+                json!({ "a": "0", "b": "2" }),
+                r#"x/keys/a: expected "1", found "0""#,
+            ),
+            (
+                json!({ "a": "1", "b": "2", "c": 3 }),
+                "x/keys/c: expected null, found 3",
+            ),
+        ] {
+            let error = compare("x", &expected, &json!({ "keys": keys })).unwrap_err();
+            assert_eq!(error.to_string(), difference);
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! Upgrades from every release on Kubernetes: its operator and its resources, under client load. Part of the soak.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_plan::ROLLOUT;
+use quorate_world::raft_cluster::ClientOptions;
+use quorate_world::release::{Build, Host, Release, Upgrade};
+use quorate_world::{Load, Workload, cache, commit_log, rate_limiter};
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, NAMESERVER, Running, load_image, turn};
+use crate::demo::curl;
+use crate::install::{SYSTEM, path};
+use crate::resource::Resource;
+use crate::together::{Scenario, stage, together};
+
+const NEW_IMAGE: &str = "quorate.local/quorate:dev";
+const OLD_IMAGE: &str = "quorate.local/quorate:released";
+/// The clients' pause between operations: the cluster has the same two cores.
+const REST: Duration = Duration::from_millis(100);
+
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn every_kind_is_upgraded_from_every_release() -> Result<()> {
+    let _turn = turn();
+    for release in Release::all(Path::new(&path("")))? {
+        let build = release.build()?;
+        stage(&format!("from {}", release.commit), || upgrade_from(&build))?;
+    }
+    Ok(())
+}
+
+fn upgrade_from(build: &Build) -> Result<()> {
+    let cluster = stage("the cluster starts", Running::up)?;
+    load_image(&[])?;
+    load_release(build)?;
+    let manifest = std::fs::read_to_string(build.source("examples/operator.yaml"))?;
+    let crds = build.source("crds").display().to_string();
+    install_operator(&cluster, &crds, &manifest.replace(NEW_IMAGE, OLD_IMAGE))?;
+
+    let namespace = cluster.make("upgraded")?;
+    let running = start_resources(&namespace, build)?;
+    let services = || namespace.items(&["services"], "app.kubernetes.io/managed-by=quorate");
+    let before = cluster_ips(&services()?);
+    stage("the operator is upgraded", || {
+        let manifest = std::fs::read_to_string(path("examples/operator.yaml"))?;
+        install_operator(&cluster, &path("crds"), &manifest)
+    })?;
+    let scenarios = running.into_iter().map(|(resource, load)| -> Scenario<'_> {
+        (resource.kind, Box::new(move || upgrade(&resource, load)))
+    });
+    together(scenarios.collect())?;
+    let after = cluster_ips(&services()?);
+    ensure!(
+        before == after,
+        "Services changed from {before:?} to {after:?}"
+    );
+    the_raft_cluster_answers_by_service_name(&namespace, &after)
+}
+
+/// Loads an image of the release's binaries.
+fn load_release(build: &Build) -> Result<()> {
+    let mut arguments = ["--tag", OLD_IMAGE, "--alone"].map(String::from).to_vec();
+    for entry in std::fs::read_dir(build.binary(""))? {
+        let entry = entry?;
+        let (name, file) = (entry.file_name(), entry.path());
+        arguments.push(format!("--bin={}={}", name.display(), file.display()));
+    }
+    load_image(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+/// Definitions first, then the operator, as docs/upgrades.md says.
+fn install_operator(cluster: &Cluster, crds: &str, manifest: &str) -> Result<()> {
+    cluster.kubectl(&["apply", "--server-side", "-f", crds])?;
+    cluster.kubectl(&["wait", "--for=condition=Established", "-f", crds])?;
+    let system = cluster.within(SYSTEM);
+    system.apply_text(manifest)?;
+    let rollout = [
+        "rollout",
+        "status",
+        "deployment/quorate-operator",
+        "--timeout=180s",
+    ];
+    system.kubectl(&rollout).map(drop)
+}
+
+/// One resource of each kind that the release has, with its clients.
+fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Load)>> {
+    let nameserver = Some(NAMESERVER.into());
+    let raft_clients = ClientOptions {
+        rest: REST,
+        ..ClientOptions::default()
+    };
+    let cache_spec = json!({
+        "mode": "Cluster", "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
+    });
+    let cache_clients = cache::Clients {
+        rest: REST / 2,
+        nameserver,
+    };
+    let limiter_clients = rate_limiter::Questions {
+        rest: 2 * REST,
+        faults: 0,
+    };
+    let log_clients = commit_log::Numbers {
+        rest: REST,
+        nameserver,
+        looks_every: Duration::from_secs(1),
+    };
+    let (at, limiter_spec) = ((cluster, build), rate_limiter::spec());
+    let started = [
+        start(at, ("raftcluster", "raft-cluster"), json!({}), raft_clients)?,
+        start(at, ("cache", "cache"), cache_spec, cache_clients)?,
+        start(
+            at,
+            ("ratelimiter", "rate-limiter"),
+            limiter_spec,
+            limiter_clients,
+        )?,
+        start(
+            at,
+            ("commitlog", "commit-log"),
+            json!({ "brokers": 3 }),
+            log_clients,
+        )?,
+    ];
+    Ok(started.into_iter().flatten().collect())
+}
+
+fn start(
+    (cluster, build): (&Cluster, &Build),
+    (kind, app): (&'static str, &str),
+    mut spec: Value,
+    clients: impl Workload,
+) -> Result<Option<(Resource, Load)>> {
+    if !build.binary(&format!("quorate-{app}")).is_file() {
+        return Ok(None);
+    }
+    let resource = Resource {
+        cluster: cluster.clone(),
+        kind,
+        name: "demo",
+    };
+    spec["image"] = json!(OLD_IMAGE);
+    let resource = resource.of_example(&format!("examples/{app}.yaml"), spec)?;
+    let load = Load::start(kind, resource.endpoints()?, clients)?;
+    Ok(Some((resource, load)))
+}
+
+fn upgrade(resource: &Resource, load: Load) -> Result<()> {
+    let upgrade = Upgrade {
+        host: resource,
+        old_image: OLD_IMAGE,
+        new_image: NEW_IMAGE,
+        members: resource.claims()?.len(),
+    };
+    upgrade.run(|step, run| resource.window(&load, step, run).map(drop))?;
+    load.finish(&resource.endpoints()?)
+}
+
+/// Each Service's name and address.
+fn cluster_ips(services: &Value) -> Vec<(String, String)> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let services = services.as_array().into_iter().flatten();
+    services
+        .map(|it| {
+            (
+                text(&it["metadata"]["name"]),
+                text(&it["spec"]["clusterIP"]),
+            )
+        })
+        .collect()
+}
+
+/// Members check the Host header, so they must know the name that the release gave the Service.
+fn the_raft_cluster_answers_by_service_name(
+    cluster: &Cluster,
+    services: &[(String, String)],
+) -> Result<()> {
+    let mut names = services.iter().map(|(name, _)| name);
+    let service = names.find(|name| ["demo-client", "demo-rcl-client"].contains(&name.as_str()));
+    let service = service.context("the Service for clients")?;
+    let selector = format!("kubernetes.io/service-name={service}");
+    let addresses = "jsonpath={.items[*].endpoints[*].addresses[0]}";
+    let addresses =
+        cluster.kubectl(&["get", "endpointslices", "-l", &selector, "-o", addresses])?;
+    ensure!(
+        addresses.split(' ').count() == 3,
+        "{service} leads to {addresses}"
+    );
+    let url = format!("http://{service}.{}.svc:7070/kv?limit=1", cluster.namespace);
+    for address in addresses.split(' ') {
+        let page = curl(&["--connect-to", &format!("::{address}:"), &url])?;
+        ensure!(page.contains("\"entries\":[{"), "{page}");
+    }
+    Ok(())
+}
+
+impl Host for Resource {
+    fn resource(&self) -> Result<Value> {
+        Resource::resource(self)
+    }
+
+    fn pods(&self) -> Result<Vec<Value>> {
+        Ok(serde_json::from_value(
+            self.cluster.items(&["pods"], &self.selector())?,
+        )?)
+    }
+
+    fn claims(&self) -> Result<Vec<Value>> {
+        Ok(serde_json::from_value(
+            self.cluster.items(&["pvc"], &self.selector())?,
+        )?)
+    }
+
+    fn patch(&self, spec: &Value) -> Result<()> {
+        Resource::patch(self, spec)
+    }
+
+    fn rollout(&self, command: &str) -> Result<()> {
+        let resource = Resource::resource(self)?;
+        let since = resource["status"]["rollout"]["progress"]["since"].as_str();
+        let annotation = format!("{ROLLOUT}={command} {}", since.context("a rollout")?);
+        let annotate = ["annotate", "--overwrite", self.kind, self.name, &annotation];
+        self.cluster.kubectl(&annotate).map(drop)
+    }
+
+    fn delete_pod(&self, name: &str) -> Result<()> {
+        self.replace(name)
+    }
+}
