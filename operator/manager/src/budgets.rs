@@ -69,6 +69,7 @@ mod tests {
         drop(free);
         let prometheus = Command::new("prometheus")
             .args(["--config.file=prometheus.json", "--log.level=error"])
+            .arg("--storage.tsdb.path=data")
             .arg(format!("--web.listen-address={address}"))
             .current_dir(folder.path())
             .stdin(Stdio::null())
