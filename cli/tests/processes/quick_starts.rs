@@ -94,7 +94,9 @@ impl Shell {
     fn start(home: &Path, name: &str, path: &OsStr, script: &str) -> Result<Self> {
         let log = home.join(format!("{name}.log"));
         let output = File::create(&log)?;
-        let child = Command::new("bash")
+        // A background job inherits SIGINT as ignored, and a shell cannot undo that.
+        let child = Command::new("env")
+            .args(["--default-signal=INT", "bash"])
             .args(["-euxo", "pipefail", "-c", script])
             .current_dir(home.join("empty"))
             .env_clear()
