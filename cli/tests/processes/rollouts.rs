@@ -22,8 +22,8 @@ const REST: Duration = Duration::from_millis(10);
 
 #[test]
 fn builds_that_serve_badly_are_taken_back_and_a_good_one_goes_through() -> Result<()> {
-    // The others take a minute each.
-    builds_are_tried(&BAD[..3], Moment::Judged)
+    // The next test tries every bad build.
+    builds_are_tried(&BAD[..1], Moment::Judged)
 }
 
 #[test]

@@ -124,6 +124,7 @@ fn segments(folder: &Path) -> Result<Vec<u64>> {
 }
 
 #[test]
+#[ignore = "a long fault run: make soak PART=processes"]
 fn a_log_that_rolls_on_a_short_disk_gets_a_smaller_segment_and_nobody_ends() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("short", &spec, &[], CAPACITY_BYTES)?;

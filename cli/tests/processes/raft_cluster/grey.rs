@@ -60,6 +60,7 @@ fn a_leader_whose_disk_is_frozen_or_full_gives_way() -> Result<()> {
 }
 
 #[test]
+#[ignore = "a long fault run: make soak PART=processes"]
 fn a_leader_whose_disk_fails_or_is_slow_or_whose_core_is_gives_way() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("slow", &spec, &[], CAPACITY_BYTES)?;
