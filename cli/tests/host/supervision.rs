@@ -21,6 +21,27 @@ fn sigterm_ends_every_member_and_exits_with_zero() {
 }
 
 #[test]
+fn members_started_by_the_first_release_are_adopted() {
+    let mut host = Host::new();
+    let before = host.start_three();
+    host.signal_up(Signal::KILL);
+    host.wait_up();
+    // That release's process records have no `place`.
+    for (pod, _) in &before {
+        let file = host
+            .state()
+            .join(format!("pods/default/{pod}/process.json"));
+        let mut record: serde_json::Value =
+            serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+        record.as_object_mut().unwrap().remove("place").unwrap();
+        std::fs::write(&file, record.to_string()).unwrap();
+    }
+    let image = host.image("healthy");
+    host.start(&["--image", &image]);
+    assert_eq!(host.wait_running(3), before);
+}
+
+#[test]
 fn members_outlive_a_killed_up_and_the_next_one_adopts_them() {
     let mut host = Host::new();
     let before = host.start_three();

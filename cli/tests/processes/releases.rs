@@ -168,6 +168,8 @@ fn upgrade_from(
     old.stop(Signal::KILL, DEADLINE)?;
     let up = Up::start(&quorate(), &state, &[&image])?;
     up.wait_ready(&kind, NAME, DEADLINE)?;
+    let log = std::fs::read_to_string(up.log())?;
+    ensure!(log.matches(": adopted").count() == members, "{log}");
 
     let host = Local {
         up: &up,

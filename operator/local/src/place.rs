@@ -4,8 +4,10 @@
 //! same identities and form one group, and the same addresses would answer with either's data. A move keeps the inode,
 //! a copy has another.
 
+use std::ffi::OsString;
 use std::fs;
 use std::io;
+use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -166,14 +168,7 @@ fn inhabitants(dir: &StateDir) -> Result<(), PlaceError> {
 
 /// Where the state folder of a member is now that was started with this table of names.
 fn folder_of(pid: u32, hosts: &Path) -> Option<PathBuf> {
-    use std::os::unix::ffi::OsStrExt;
-    let environment = fs::read(format!("/proc/{pid}/environ")).ok()?;
-    let started_with = |variable: &[u8]| {
-        variable.strip_prefix(b"QUORATE_HOSTS_FILE=") == Some(hosts.as_os_str().as_bytes())
-    };
-    environment
-        .split(|byte| *byte == 0)
-        .find(|variable| started_with(variable))?;
+    variable(pid, "QUORATE_HOSTS_FILE").filter(|file| file == hosts.as_os_str())?;
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
     let mut open = descriptors.filter_map(|entry| fs::read_link(entry.ok()?.path()).ok());
     // ROOT/pods/NAMESPACE/NAME/lock
@@ -182,6 +177,15 @@ fn folder_of(pid: u32, hosts: &Path) -> Option<PathBuf> {
         (path.ends_with("lock") && path.strip_prefix(root.join("pods")).is_ok())
             .then(|| root.to_owned())
     })
+}
+
+/// A variable that a running process was started with.
+pub(crate) fn variable(pid: u32, name: &str) -> Option<OsString> {
+    let environment = fs::read(format!("/proc/{pid}/environ")).ok()?;
+    let mut entries = environment.split(|byte| *byte == 0);
+    let value =
+        entries.find_map(|entry| entry.strip_prefix(name.as_bytes())?.strip_prefix(b"="))?;
+    Some(OsString::from_vec(value.to_vec()))
 }
 
 /// Whether two paths lead to one folder.

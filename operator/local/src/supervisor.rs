@@ -14,13 +14,14 @@ use tokio::time::Instant;
 use crate::backoff::Backoff;
 use crate::blueprint::{Blueprint, address, grace, lay_out};
 use crate::health::{Health, Prober};
-use crate::launch::{EXIT_LOCKED, PodFiles, ProcessRecord, spawn};
+use crate::launch::{EXIT_LOCKED, Place, PodFiles, ProcessRecord, spawn};
 use crate::logs::last_words;
 use crate::members::poll_member;
 use crate::node::{Node, Run};
-use crate::place::is_same;
+use crate::place::{is_same, variable};
 use crate::process::{Exit, Process};
 use crate::report::{ContainerState, Report};
+use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, now};
 
 /// Why a pod is no longer to be kept running.
@@ -183,8 +184,23 @@ impl Supervisor {
     /// Whether what the process was started with still leads into this folder. Where the folder moved it goes on
     /// writing to the old path, where another folder may stand by now.
     fn started_here(&self, record: &ProcessRecord) -> bool {
-        record.place.as_ref().is_some_and(|place| {
+        let place = record.place.clone();
+        let place = place.or_else(|| self.place_from_environment(record.pid));
+        place.is_some_and(|place| {
             is_same(&place.folder, self.files.folder()) && address(&self.pod) == Some(place.address)
+        })
+    }
+
+    /// The first release did not record where it started a process, but the process's variables say it.
+    fn place_from_environment(&self, pid: u32) -> Option<Place> {
+        let hosts = PathBuf::from(variable(pid, "QUORATE_HOSTS_FILE")?);
+        let dir = StateDir::existing(hosts.parent()?).ok()?;
+        Some(Place {
+            folder: dir.pod(&self.key.namespace, &self.key.name),
+            address: variable(pid, "QUORATE_BIND_ADDRESS")?
+                .to_str()?
+                .parse()
+                .ok()?,
         })
     }
 

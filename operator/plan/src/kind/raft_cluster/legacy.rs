@@ -38,7 +38,7 @@ pub(super) fn detect(resource: &mut Value, objects: StoredObjects<'_>) {
     let untagged = set_name(name, LEGACY_NAMES, POOL);
     let has_untagged = objects.stateful_sets.contains_key(&untagged)
         || claims_of(objects, &untagged, uid).next().is_some();
-    if has_untagged && !has_tagged_group(objects, name, uid) {
+    if has_untagged && !has_tagged_group(objects, name, uid) || has_only_retained(objects, name) {
         resource["status"]["legacyNames"] = json!(true);
     }
 }
@@ -63,7 +63,7 @@ pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> 
         };
         // The operator has no right to delete the other objects.
         let message = format!(
-            "removing StatefulSet {tagged} with its pods and claims: it is an empty duplicate. Delete its other objects with: \
+            "removing StatefulSet {tagged} with its pods and claims: it is an empty duplicate. On Kubernetes, delete the rest with: \
              kubectl delete pdb/{tagged} netpol/{tagged} sa/{tagged} cm/{tagged}-config svc/{tagged}{PEERS} svc/{tagged}{CLIENT}"
         );
         let orphan = Step::acts([Action::OrphanSet { name, uid }]);
@@ -78,6 +78,16 @@ pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> 
         .filter_map(|claim| not_deleted(&claim.metadata))
         .map(|(name, uid)| Action::DeleteClaim { name, uid });
     Step::acts(pods.chain(claims))
+}
+
+/// Whether all that exists are untagged claims, as a deleted legacy cluster of this name leaves them. With legacy names the
+/// new resource reports them as `ForeignClaim`; with tagged names it would start empty beside them and say nothing.
+fn has_only_retained(objects: StoredObjects<'_>, name: &str) -> bool {
+    let prefix = format!("{VOLUME}-{}", set_name(name, LEGACY_NAMES, POOL));
+    let is_untagged = |claim: &String| ordinal(&prefix, claim).is_some();
+    objects.stateful_sets.is_empty()
+        && !objects.claims.is_empty()
+        && objects.claims.keys().all(is_untagged)
 }
 
 /// Whether a member with a tagged name founded or joined the group: then the data is there.
@@ -153,14 +163,16 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_legacy_if_its_own_data_has_untagged_names() {
+    fn a_cluster_is_legacy_if_its_data_has_untagged_names() {
         let (old, new) = ("data-demo-0", "data-demo-rcl-0");
         for (sets, claims, expected) in [
             (&[][..], &[][..], false),
             (&["demo-rcl"], &[(new, UID, true)], false),
             (&["demo"], &[], true),
             (&[], &[(old, UID, true)], true),
-            (&[], &[(old, "a deleted resource", true)], false),
+            (&[], &[(old, "a deleted resource", true)], true),
+            (&["demo-rcl"], &[(old, "a deleted resource", true)], false),
+            (&[], &[(old, "deleted", true), (new, UID, false)], false),
             (&["demo-rcl"], &[(old, UID, true), (new, UID, false)], true),
             (&["demo"], &[(old, UID, false), (new, UID, true)], false),
         ] {
