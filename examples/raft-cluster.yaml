@@ -1,4 +1,4 @@
-# A replicated key-value store of three members, over plain HTTP: it bears the loss of one.
+# A replicated key-value store of three members, over plain HTTP: it tolerates the loss of one.
 #
 #   quorate example raftcluster | quorate up -f -       on this machine
 #   quorate example raftcluster | kubectl apply -f -    on Kubernetes, with the operator running

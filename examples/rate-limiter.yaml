@@ -1,4 +1,4 @@
-# A rate limiter of one member: Envoy asks it by gRPC, everybody else by HTTP or as a Redis.
+# A rate limiter of one member: it serves Envoy's gRPC API, HTTP and the Redis protocol.
 #
 #   quorate example ratelimiter | quorate up -f -       on this machine
 #   quorate example ratelimiter | kubectl apply -f -    on Kubernetes, with the operator running

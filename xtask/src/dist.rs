@@ -13,13 +13,15 @@ use crate::say::say;
 use crate::shipped::{self, Profile};
 
 /// Files and folders of the repository that the tarball holds unchanged.
-const COPIED: [&str; 6] = [
+const COPIED: [&str; 8] = [
     "LICENSE",
     "README.md",
     "chaos-mesh",
+    "charts",
     "crds",
     "docs",
     "examples",
+    "slo",
 ];
 
 /// Options of `cargo xtask dist`.
@@ -143,6 +145,8 @@ mod tests {
         let script = r#"set -e; cd "$1"; tar -xzf top.tar.gz; cd top
             cmp LICENSE "$2/LICENSE"
             diff -r examples "$2/examples"
+            diff -r --exclude='*.tgz' charts "$2/charts"
+            rm -r charts/*/
             for chart in charts/*.tgz; do tar -xzf "$chart" -C charts; rm "$chart"; done
             diff -r charts "$2/charts""#;
         let [temp, root] = [temp.path(), &root].map(|path| path.to_str().unwrap());
