@@ -99,6 +99,10 @@ pub struct Broker {
     producer_ids: Range<i64>,
     produces: BTreeMap<Ticket, produce::Waiting>,
     produced: Vec<Produced>,
+    /// The error of the `acks=0` request being served, which closes its connection.
+    acks0_error: Option<ErrorCode>,
+    /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
+    clock_skew: Millis,
     fetches: BTreeMap<Ticket, fetch::Waiting>,
     /// See [`Broker::set_room`].
     room: usize,
@@ -159,6 +163,8 @@ impl Broker {
             producer_ids: 0..0,
             produces: BTreeMap::new(),
             produced: Vec::new(),
+            acks0_error: None,
+            clock_skew: 0,
             fetches: BTreeMap::new(),
             room: usize::MAX,
             commits: BTreeMap::new(),
@@ -211,7 +217,7 @@ impl Broker {
     /// Takes a request: a frame without its length.
     ///
     /// # Errors
-    /// Nobody here understands it, and the connection is of no use any more.
+    /// The caller must close the connection: the request is malformed, or it failed and has no response.
     pub fn request(
         &mut self,
         client: ClientId,

@@ -86,7 +86,7 @@ impl Serve for ProduceRequest {
             });
         }
         if self.acks == 0 {
-            broker.clients.answer(call.ticket, Frame::new());
+            broker.finish_acks0(call.ticket, &answer, now);
             return None;
         }
         if open.is_empty() {
@@ -108,6 +108,26 @@ impl Serve for ProduceRequest {
 }
 
 impl Broker {
+    /// Sets how far the machine's clock is ahead of `now`. A record timestamp is valid if it is valid by either clock.
+    pub fn set_clock_skew(&mut self, skew: Millis) {
+        self.clock_skew = skew;
+    }
+
+    /// Completes a request that has no response. The client will not retry, so a stale leader counts as a failure of the service.
+    fn finish_acks0(&mut self, ticket: Ticket, answer: &ProduceAnswer, now: Millis) {
+        let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
+        let mut errors = partitions.map(|partition| partition.error);
+        let is_served = !errors
+            .clone()
+            .any(|error| OWN_FAULTS.contains(&error) || error == ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        self.produced.push(Produced {
+            came: now,
+            is_served,
+        });
+        self.acks0_error = errors.find(|error| *error != ErrorCode::NONE);
+        self.clients.answer(ticket, Frame::new());
+    }
+
     fn append(
         &mut self,
         topic: &str,

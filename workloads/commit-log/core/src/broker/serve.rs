@@ -14,7 +14,7 @@ use crate::clients::{Call, ClientId};
 /// What a request has at most in all its arrays.
 const MOST_ELEMENTS: usize = 100_000;
 
-/// A request that nobody here understands.
+/// Why a request closes its connection.
 #[derive(Debug, thiserror::Error)]
 pub enum BadRequest {
     /// It is none.
@@ -28,6 +28,9 @@ pub enum BadRequest {
         /// The version.
         version: i16,
     },
+    /// A produce request with `acks=0` failed. It has no response, so only the closed connection makes the client refresh its metadata.
+    #[error("a produce request with acks=0 failed with {0}, and its records were dropped")]
+    Acks0Failed(ErrorCode),
 }
 
 /// An API that a broker answers.
@@ -121,7 +124,8 @@ pub fn request(
     match served {
         Some(served) if served.versions.contains(&version) => {
             (served.serve)(broker, &mut reader, &call, now)?;
-            Ok(())
+            let failed = broker.acks0_error.take();
+            failed.map_or(Ok(()), |error| Err(BadRequest::Acks0Failed(error)))
         }
         Some(_) if api == ApiVersionsRequest::KEY => {
             call.version = 0;

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use quorate_commit_log_core::{Broker, ClientId};
+use quorate_commit_log_core::{BadRequest, Broker, ClientId};
 use quorate_node::conn::Conn;
 use quorate_node::stall::Impatient;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
@@ -88,7 +88,11 @@ async fn receive(
                 has_grown |= frame.len() > IDLE;
                 let taken = shard.borrow_mut().request(client, frame);
                 if let Err(error) = taken {
-                    shard.borrow().metrics.malformed.inc();
+                    let metrics = &shard.borrow().metrics;
+                    match error {
+                        BadRequest::Acks0Failed(_) => metrics.acks0_failures.inc(),
+                        _ => metrics.malformed.inc(),
+                    }
                     return Err(io::Error::new(ErrorKind::InvalidData, error));
                 }
                 continue;

@@ -18,6 +18,8 @@ pub struct Metrics {
     pub produce_seconds: Histogram,
     /// Requests that nobody understood.
     pub malformed: IntCounter,
+    /// Failed produce requests with `acks=0`.
+    pub acks0_failures: IntCounter,
     /// Connections beyond the limit.
     pub refused: IntCounter,
     /// Connections that stood still and held what others needed.
@@ -74,6 +76,10 @@ impl Metrics {
             malformed: counter(
                 "quorate_commit_log_malformed_requests_total",
                 "Requests that nobody understood, which ended their connections",
+            )?,
+            acks0_failures: counter(
+                "quorate_commit_log_acks0_failures_total",
+                "Produce requests with acks=0 that failed: their records were dropped and the connection closed",
             )?,
             refused: counter(
                 "quorate_commit_log_refused_connections_total",

@@ -4,7 +4,7 @@ use super::*;
 
 const DAY: Millis = 24 * 3600 * 1000;
 
-fn set(lab: &mut Lab, client: ClientId, name: &str, value: &str) {
+pub(super) fn set(lab: &mut Lab, client: ClientId, name: &str, value: &str) {
     let setting = ChangedSetting {
         name: name.into(),
         how: ChangedSetting::SET,
@@ -22,7 +22,7 @@ fn set(lab: &mut Lab, client: ClientId, name: &str, value: &str) {
     assert_eq!(answer.resources[0].error, ErrorCode::NONE);
 }
 
-fn at(timestamp: Millis) -> Vec<u8> {
+pub(super) fn at(timestamp: Millis) -> Vec<u8> {
     let record = NewRecord {
         timestamp,
         key: None,
@@ -31,7 +31,7 @@ fn at(timestamp: Millis) -> Vec<u8> {
     batch_of(&[record], Stamp::NONE)
 }
 
-fn write(lab: &mut Lab, client: ClientId, batch: Vec<u8>) -> ProducedPartition {
+pub(super) fn write(lab: &mut Lab, client: ClientId, batch: Vec<u8>) -> ProducedPartition {
     let mut request = produce("", Stamp::NONE);
     request.topics[0].partitions[0].records = Some(batch.into());
     let mut answer = lab.ask(client, 9, &request);
@@ -163,4 +163,37 @@ fn the_newest_record_is_found_wherever_it_is_and_once() {
         write(&mut lab, client, at(time));
     }
     assert_eq!(newest(&mut lab), (1, 9));
+}
+
+#[test]
+fn a_failed_acks0_produce_closes_the_connection_and_is_counted() {
+    let (mut lab, client) = Lab::with_topic();
+    let send = |lab: &mut Lab, index| {
+        let mut request = produce("a", Stamp::NONE);
+        request.acks = 0;
+        // The failing partition is not the first of the request.
+        let mut second = request.topics[0].partitions[0].clone();
+        second.index = index;
+        request.topics[0].partitions.push(second);
+        let frame = Bytes::from(call(5, 9, "me", &request).concat()).slice(4..);
+        let error = match lab.broker.request(client, frame, lab.now) {
+            Ok(()) => None,
+            Err(BadRequest::Acks0Failed(error)) => Some(error),
+            Err(other) => panic!("{other}"),
+        };
+        assert!(lab.broker.answers().is_empty());
+        let produced = lab.broker.produced();
+        assert_eq!(produced.len(), 1);
+        (error, produced[0].is_served)
+    };
+    assert_eq!(
+        send(&mut lab, 9),
+        (Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION), true)
+    );
+    assert_eq!(send(&mut lab, 1), (None, true));
+    lab.broker.partition("t", 1).unwrap().1.resign();
+    assert_eq!(
+        send(&mut lab, 1),
+        (Some(ErrorCode::NOT_LEADER_OR_FOLLOWER), false)
+    );
 }
