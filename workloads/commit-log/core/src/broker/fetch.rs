@@ -27,6 +27,16 @@ pub struct Waiting {
     due: Millis,
 }
 
+/// Totals over the partitions of a response.
+#[derive(Default)]
+struct Totals {
+    bytes: usize,
+    has_records: bool,
+    has_error: bool,
+    /// A size limit cut a partition short.
+    is_truncated: bool,
+}
+
 impl Serve for FetchRequest {
     fn serve(mut self, broker: &mut Broker, call: &Call, now: Millis) -> Option<FetchAnswer> {
         if self.session != 0 {
@@ -73,9 +83,12 @@ impl Broker {
 
     /// Answers, or waits.
     fn fetch(&mut self, waiting: Waiting, now: Millis) {
-        let (answer, bytes, has_error) = self.read(&waiting.request);
+        let (answer, totals) = self.read(&waiting.request);
+        let bytes = totals.bytes;
+        // Whole batches rarely add up to the size limit, so a full response may stay below `min_bytes` for ever.
+        let is_full = totals.is_truncated && totals.has_records;
         let is_enough = bytes >= usize::try_from(waiting.request.min_bytes).unwrap_or(0);
-        if is_enough || has_error || waiting.due <= now {
+        if is_enough || is_full || totals.has_error || waiting.due <= now {
             self.room = self.room.saturating_sub(bytes);
             if bytes > 0 {
                 self.adrift.served(waiting.call.ticket);
@@ -98,26 +111,22 @@ impl Broker {
         }
     }
 
-    /// What there is, how many bytes, and whether something is wrong.
-    fn read(&mut self, request: &FetchRequest) -> (FetchAnswer, usize, bool) {
+    fn read(&mut self, request: &FetchRequest) -> (FetchAnswer, Totals) {
         let most = usize::try_from(request.max_bytes).unwrap_or(0);
         let most = most.min(self.settings.max_fetch_bytes);
         let most = most.min(self.room / SHARE_OF_ROOM);
-        let (mut answer, mut bytes, mut has_error) = (FetchAnswer::default(), 0, false);
+        let (mut answer, mut totals) = (FetchAnswer::default(), Totals::default());
         for topic in &request.topics {
             let partitions = topic.partitions.iter().map(|asked| {
-                let (left, is_first) = (most - most.min(bytes), bytes == 0 && self.room > 0);
-                let found = self.read_partition(&topic.name, asked, left, is_first);
-                bytes += found.records.as_ref().map_or(0, bytes::Bytes::len);
-                has_error |= found.error != ErrorCode::NONE;
-                found
+                let left = most.saturating_sub(totals.bytes);
+                self.read_partition(&topic.name, asked, left, &mut totals)
             });
             answer.topics.push(FetchedTopic {
                 partitions: partitions.collect(),
                 name: topic.name.clone(),
             });
         }
-        (answer, bytes, has_error)
+        (answer, totals)
     }
 
     fn read_partition(
@@ -125,8 +134,9 @@ impl Broker {
         topic: &str,
         asked: &FetchPartition,
         most: usize,
-        at_least_one: bool,
+        totals: &mut Totals,
     ) -> FetchedPartition {
+        let at_least_one = !totals.has_records && self.room > 0;
         let most = most.min(usize::try_from(asked.max_bytes).unwrap_or(0));
         let mut found = FetchedPartition {
             index: asked.index,
@@ -142,11 +152,19 @@ impl Broker {
                 found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
                 // No transaction is ever open.
                 found.last_stable = found.high_watermark;
-                partition.read(asked.offset, most, at_least_one)
+                partition.fetch(asked.offset, most, at_least_one)
             });
         match read {
-            Ok(records) => found.records = Some(records),
-            Err(error) => found.error = error,
+            Ok(fetched) => {
+                totals.bytes += fetched.batches.len();
+                totals.has_records |= fetched.has_records;
+                totals.is_truncated |= fetched.is_truncated;
+                found.records = Some(fetched.batches);
+            }
+            Err(error) => {
+                totals.has_error = true;
+                found.error = error;
+            }
         }
         found
     }

@@ -9,6 +9,7 @@ use super::Broker;
 use super::serve::Serve;
 use crate::Millis;
 use crate::clients::Call;
+use crate::log::Found;
 
 impl Serve for ListOffsetsRequest {
     fn serve(self, broker: &mut Broker, _: &Call, _: Millis) -> Option<ListOffsetsAnswer> {
@@ -71,16 +72,13 @@ impl Broker {
     ) -> Result<ListedPartition, ErrorCode> {
         let (_, partition) = self.partition(topic, asked.index)?;
         partition.check_epoch(asked.leader_epoch)?;
-        let time = match asked.timestamp {
-            ListOffsetsPartition::NEWEST => partition.log()?.newest().max(0),
-            time => time,
-        };
-        let (timestamp, offset) = match time {
+        let of_record =
+            |found: Option<Found>| found.map_or((-1, -1), |one| (one.timestamp, one.offset));
+        let (timestamp, offset) = match asked.timestamp {
             ListOffsetsPartition::LATEST => (-1, partition.high_watermark()?),
             ListOffsetsPartition::EARLIEST => (-1, partition.log()?.start()),
-            time => partition
-                .find(time)?
-                .map_or((-1, -1), |found| (found.timestamp, found.offset)),
+            ListOffsetsPartition::NEWEST => of_record(partition.find_max_timestamp()?),
+            time => of_record(partition.find(time)?),
         };
         Ok(ListedPartition {
             index: asked.index,

@@ -1,5 +1,6 @@
 mod admin;
 mod adrift;
+mod fetch;
 mod groups;
 mod look;
 mod scrub;

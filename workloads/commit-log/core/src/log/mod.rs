@@ -18,7 +18,9 @@ mod bounds;
 mod clean;
 mod cut;
 mod epochs;
+mod fetch;
 mod index;
+mod max_timestamp;
 mod producers;
 mod read;
 mod recover;
@@ -45,6 +47,7 @@ use tail::Tail;
 use witness::Witness;
 
 pub use clean::{Clean, MOST_UNPACKED};
+pub use fetch::Fetched;
 pub use read::Found;
 pub use retain::Retention;
 pub use scrub::Scrub;

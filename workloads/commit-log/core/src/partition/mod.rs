@@ -18,7 +18,7 @@ use quorate_store::LogError;
 
 use crate::clients::Ticket;
 use crate::cluster::{Keepers, Piece, Position, Step};
-use crate::log::{Clean, Flush, Found, Log, Retention};
+use crate::log::{Clean, Fetched, Flush, Found, Log, Retention};
 use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, Offset};
@@ -285,6 +285,39 @@ impl Partition {
         }
         let read = log.read(from, limit, most, at_least_one);
         self.judged(read)
+    }
+
+    /// [`Log::fetch`] up to the high watermark.
+    ///
+    /// # Errors
+    /// This broker does not lead, the offset is out of range, or the log cannot be read.
+    pub fn fetch(
+        &mut self,
+        from: Offset,
+        max_bytes: usize,
+        at_least_one: bool,
+    ) -> Result<Fetched, ErrorCode> {
+        let limit = self.readable(from)?;
+        let log = self.log()?;
+        if from < log.start() || from > log.end() {
+            return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
+        }
+        let fetched = log.fetch(from, limit, max_bytes, at_least_one);
+        self.judged(fetched)
+    }
+
+    /// The first committed record with the largest timestamp.
+    ///
+    /// # Errors
+    /// This broker does not lead, or the log cannot be read.
+    pub fn find_max_timestamp(&mut self) -> Result<Option<Found>, ErrorCode> {
+        let limit = self.high_watermark()?;
+        // Usually the largest timestamp in the index belongs to a readable record.
+        if let Some(found) = self.find(self.log()?.newest().max(0))? {
+            return Ok(Some(found));
+        }
+        let max = self.log()?.max_timestamp(limit);
+        self.judged(max)?.map_or(Ok(None), |time| self.find(time))
     }
 
     /// See [`Log::find`]; what is not acknowledged is not found.

@@ -1,0 +1,121 @@
+//! Fetch and ListOffsets over compacted logs and large backlogs.
+
+use super::taken::{at, set, write};
+use super::*;
+
+/// Writes one batch with a 100-byte record for each key.
+pub(super) fn write_keys(lab: &mut Lab, client: ClientId, keys: &[u8], stamp: Stamp) {
+    let records = keys.chunks(1).map(|key| NewRecord {
+        timestamp: lab.now,
+        key: Some(key),
+        value: Some(&[b'v'; 100]),
+    });
+    let batch = batch_of(&records.collect::<Vec<_>>(), stamp);
+    assert_eq!(write(lab, client, batch).error, ErrorCode::NONE);
+}
+
+pub(super) fn compact(lab: &mut Lab) {
+    // Each call resumes after the partition that was cleaned last.
+    lab.broker.cleaned = None;
+    while let Some((id, first)) = lab.broker.begin_clean(lab.now) {
+        let mut next = Some(first);
+        while let Some(mut clean) = next {
+            let became = clean.run();
+            next = lab.broker.end_clean(id, clean, became, lab.now);
+        }
+    }
+}
+
+/// Reads like kafkajs, which advances only by the records it receives. Returns their offsets.
+pub(super) fn consume(lab: &mut Lab, client: ClientId, max_bytes: i32) -> Vec<Offset> {
+    let mut offsets: Vec<Offset> = Vec::new();
+    loop {
+        let (from, before) = (offsets.last().map_or(0, |last| last + 1), offsets.len());
+        let mut request = fetch(from, 0);
+        request.topics[0].partitions[0].max_bytes = max_bytes;
+        let mut answer = lab.ask(client, 12, &request);
+        let bytes = answer.topics[0].partitions[0].records.take().unwrap();
+        let (mut rest, mut next, mut was_empty) = (&bytes[..], from, false);
+        while !rest.is_empty() {
+            let batch = Batch::first(rest).unwrap();
+            assert!(batch.head.base_offset <= next, "offsets are contiguous");
+            assert!(!was_empty || batch.head.count > 0, "kafka-go would panic");
+            let records = batch.records().map(|record| record.unwrap().offset);
+            offsets.extend(records.filter(|offset| *offset >= from));
+            (next, was_empty) = (batch.head.last_offset() + 1, batch.head.count == 0);
+            rest = &rest[batch.bytes.len()..];
+        }
+        if offsets.len() == before {
+            return offsets;
+        }
+    }
+}
+
+#[test]
+fn a_fetch_of_a_compacted_topic_always_reaches_the_next_record() {
+    for is_idempotent in [false, true] {
+        let (mut lab, client) = Lab::with_topic();
+        set(&mut lab, client, "cleanup.policy", "compact");
+        // The first batch keeps its first record and loses its last.
+        write_keys(&mut lab, client, b"ab", Stamp::NONE);
+        for producer in 0..200 {
+            let stamp = Stamp {
+                producer,
+                epoch: 0,
+                sequence: 0,
+            };
+            write_keys(
+                &mut lab,
+                client,
+                b"b",
+                if is_idempotent { stamp } else { Stamp::NONE },
+            );
+        }
+        compact(&mut lab);
+        let all = consume(&mut lab, client, 1 << 20);
+        assert!(all.len() < 30, "{all:?}");
+        assert_eq!((all.first(), all.last()), (Some(&0), Some(&201)));
+        for max_bytes in [1, 100, 500] {
+            assert_eq!(consume(&mut lab, client, max_bytes), all);
+        }
+    }
+}
+
+#[test]
+fn a_fetch_with_a_backlog_does_not_wait_for_min_bytes() {
+    let (mut lab, client) = Lab::with_topic();
+    (0..100).for_each(|_| write_keys(&mut lab, client, b"a", Stamp::NONE));
+    let mut send = |offset| {
+        let mut request = fetch(offset, 500);
+        request.min_bytes = 10_000;
+        request.topics[0].partitions[0].max_bytes = 10_000;
+        lab.send(client, 12, &request);
+        let answer = lab.answer::<FetchRequest>(client, 12)?;
+        Some(answer.topics[0].partitions[0].records.as_ref()?.len())
+    };
+    let bytes = send(0).unwrap();
+    assert!((9800..10_000).contains(&bytes), "three segments: {bytes}");
+    assert_eq!(send(90), None, "less than min_bytes is left");
+}
+
+#[test]
+fn the_max_timestamp_query_ignores_deleted_and_uncommitted_records() {
+    let (mut lab, client) = Lab::with_topic();
+    for time in [3, 9, 4, 7, 7, 5] {
+        write(&mut lab, client, at(time));
+    }
+    let mut uncommitted = produce("", Stamp::NONE);
+    uncommitted.topics[0].partitions[0].records = Some(at(20).into());
+    lab.send(client, 9, &uncommitted);
+    let (_, partition) = lab.broker.partition("t", 0).unwrap();
+    for (start, expected) in [
+        (0, Some((1, 9))),
+        (2, Some((3, 7))),
+        (5, Some((5, 5))),
+        (6, None),
+    ] {
+        partition.start_at(start);
+        let found = partition.find_max_timestamp().unwrap();
+        assert_eq!(found.map(|one| (one.offset, one.timestamp)), expected);
+    }
+}

@@ -1,0 +1,159 @@
+//! Reads for consumers. Unlike [`Log::read`], which replication uses, they cross segments and merge empty batches.
+//!
+//! Compaction leaves empty batches in place of removed records. kafkajs, sarama and kafka-go advance only by the records they receive,
+//! so a response must reach the next record. kafka-go also panics on consecutive empty batches, so each run is sent as one batch.
+//! The response stays one contiguous range of offsets.
+
+use bytes::Bytes;
+use quorate_kafka::{Batch, BatchHead};
+use quorate_store::LogError;
+
+use super::Log;
+use super::index::EVERY;
+use crate::Offset;
+
+/// A fetch that has found records opens at most this many segments.
+const MAX_SEGMENTS: usize = 16;
+
+/// The result of [`Log::fetch`].
+#[derive(Debug, Default)]
+pub struct Fetched {
+    /// Whole batches.
+    pub batches: Bytes,
+    /// Whether any of them has a record at or after the fetch offset.
+    pub has_records: bool,
+    /// Whether more could have been read: waiting would not make the response larger.
+    pub is_truncated: bool,
+}
+
+/// A response under construction.
+struct Response {
+    max_bytes: usize,
+    at_least_one: bool,
+    /// The first offset that is not covered yet.
+    next: Offset,
+    parts: Vec<Bytes>,
+    bytes: usize,
+    /// The pending run of batches without records.
+    gap: Option<BatchHead>,
+    has_records: bool,
+}
+
+impl Log {
+    /// Batches from offset `from` to below `limit`, up to `max_bytes`. With `at_least_one`, the first batch that has records is
+    /// returned whatever its size.
+    ///
+    /// # Errors
+    /// The disk failed, or the data is corrupt.
+    pub fn fetch(
+        &self,
+        from: Offset,
+        limit: Offset,
+        max_bytes: usize,
+        at_least_one: bool,
+    ) -> Result<Fetched, LogError> {
+        let mut response = Response {
+            max_bytes,
+            at_least_one,
+            next: from,
+            parts: Vec::new(),
+            bytes: 0,
+            gap: None,
+            has_records: false,
+        };
+        for reads in 1.. {
+            let mut size = max_bytes.saturating_sub(response.bytes);
+            // A long run of empty batches must not be read in tiny steps.
+            if response.gap.is_some() && !response.has_records {
+                size = size.max(EVERY as usize);
+            }
+            let chunk = self.read(response.next, limit, size, response.needs_record())?;
+            if chunk.is_empty() || !response.extend(&chunk) || response.next >= limit {
+                break;
+            }
+            let at_segment_end = || self.segments().any(|one| one.base == response.next);
+            if response.has_records && (reads >= MAX_SEGMENTS || !at_segment_end()) {
+                break;
+            }
+        }
+        response.close_gap();
+        Ok(Fetched {
+            has_records: response.has_records,
+            is_truncated: response.next < limit,
+            batches: match &response.parts[..] {
+                [only] => only.clone(),
+                parts => parts.concat().into(),
+            },
+        })
+    }
+}
+
+impl Response {
+    fn needs_record(&self) -> bool {
+        self.at_least_one && !self.has_records
+    }
+
+    /// Adds verified batches. Returns false if one did not fit.
+    fn extend(&mut self, chunk: &Bytes) -> bool {
+        // Batches in `start..end` are passed on unchanged, without a copy.
+        let (mut start, mut end) = (0, 0);
+        while let Ok(head) = BatchHead::read(&chunk[end..]) {
+            let bytes = &chunk[end..end + head.length];
+            if has_record_from(&Batch { head, bytes }, self.next) {
+                if self.bytes + head.length > self.max_bytes && !self.needs_record() {
+                    break;
+                }
+                self.close_gap();
+                self.bytes += head.length;
+                self.has_records = true;
+            } else {
+                self.push(chunk.slice(start..end));
+                self.widen_gap(head);
+                start = end + head.length;
+            }
+            end += head.length;
+            self.next = head.last_offset() + 1;
+        }
+        self.push(chunk.slice(start..end));
+        end == chunk.len()
+    }
+
+    fn widen_gap(&mut self, head: BatchHead) {
+        let last = head.last_offset();
+        // The offset delta of a batch has 32 bits.
+        let joins = |gap: &BatchHead| last - gap.base_offset <= i32::MAX.into();
+        let base = match self.gap.filter(joins) {
+            Some(gap) => gap.base_offset,
+            None => {
+                self.close_gap();
+                self.bytes += BatchHead::BYTES;
+                head.base_offset.max(self.next)
+            }
+        };
+        self.gap = Some(head.at(base, head.leader_epoch).up_to(last));
+    }
+
+    fn close_gap(&mut self) {
+        if let Some(gap) = self.gap.take() {
+            self.push(gap.hollow().into());
+        }
+    }
+
+    fn push(&mut self, part: Bytes) {
+        if !part.is_empty() {
+            self.parts.push(part);
+        }
+    }
+}
+
+/// Compaction keeps the offset range of a batch, so its last offsets may have no records. It never compresses what it rewrites.
+fn has_record_from(batch: &Batch<'_>, from: Offset) -> bool {
+    let head = &batch.head;
+    if head.count == 0 {
+        return false;
+    }
+    let is_complete = head.count > head.last_delta || head.is_compressed();
+    is_complete
+        || from <= head.base_offset
+        || batch.records().flatten().any(|one| one.offset >= from)
+}
