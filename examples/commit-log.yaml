@@ -17,6 +17,7 @@ spec:
   #topics:
   #  partitions: 4
   #  retentionMs: 604800000
+  #  autoCreate: true
 
   # The image (`image: registry.example.com/commit-log:0.1.0`) is the operator's own, or on this machine the
   # `quorate-commit-log` beside `quorate`, unless you name one.

@@ -77,6 +77,8 @@ impl Place {
             beat_every: (swarm.silence / 1000 / 6) as Millis,
             lag: 300,
             partitions: swarm.partitions,
+            auto_create_topics: true,
+            max_request_bytes: 4 << 20,
             max_partitions: 100,
             max_fetch_bytes: 2000,
             first_rebalance_delay: 0,

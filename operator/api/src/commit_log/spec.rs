@@ -135,6 +135,9 @@ pub struct CommitLogTopics {
     pub partitions: i64,
     /// How long records are kept, in milliseconds (`retention.ms` of a topic).
     pub retention_ms: i64,
+    /// Whether a topic is created when a client first uses it (Kafka's `auto.create.topics.enable`). True when absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub auto_create: Option<bool>,
 }
 
 /// What a broker takes on at most.
@@ -161,6 +164,7 @@ impl Default for CommitLogTopics {
         Self {
             partitions: limits::PARTITIONS.default,
             retention_ms: limits::RETENTION_MS.default,
+            auto_create: None,
         }
     }
 }

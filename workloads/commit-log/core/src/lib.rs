@@ -16,6 +16,7 @@ pub mod log;
 mod partition;
 mod planted;
 mod settings;
+mod topic_configs;
 
 pub use alone::Alone;
 pub use broker::{

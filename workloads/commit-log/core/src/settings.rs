@@ -1,19 +1,15 @@
 //! What a broker is told, and what a topic can be told.
 
+use std::collections::BTreeMap;
+
 use quorate_kafka::apis::NewSetting;
 
 use crate::Millis;
-use crate::log::Retention;
+use crate::log::{Compaction, Retention};
+use crate::topic_configs::{self, CONFIGS};
 
 /// How many brokers keep a partition for which nobody says it, as soon as there are so many.
 pub const REPLICAS: i32 = 3;
-
-/// What Kafka lets people choose and is always so here. Who asks for just that has what he wants.
-pub const ALWAYS: [(&str, &str); 3] = [
-    ("compression.type", "producer"),
-    ("preallocate", "false"),
-    ("unclean.leader.election.enable", "false"),
-];
 
 /// A setting that is either as usual or has one other value.
 pub struct Switch {
@@ -78,6 +74,10 @@ pub struct Settings {
     pub lag: Millis,
     /// How many partitions a topic has for which nobody says it.
     pub partitions: i32,
+    /// Whether a Metadata request creates the topics it names.
+    pub auto_create_topics: bool,
+    /// The largest request. No topic may promise larger batches.
+    pub max_request_bytes: usize,
     /// How many partitions there may be.
     pub max_partitions: usize,
     /// The most bytes of records in an answer.
@@ -115,6 +115,8 @@ pub struct TopicSettings {
     pub is_unflushed: bool,
     /// Whether records get the time at which they are appended.
     pub has_append_time: bool,
+    /// The values of all other topic configs that are set, by name. They were validated against `topic_configs::CONFIGS`.
+    pub others: BTreeMap<&'static str, String>,
 }
 
 impl Settings {
@@ -136,6 +138,7 @@ impl Default for TopicSettings {
             least_in_sync: 2,
             is_unflushed: false,
             has_append_time: false,
+            others: BTreeMap::new(),
         }
     }
 }
@@ -149,14 +152,42 @@ impl TopicSettings {
         }
     }
 
+    /// The value of a numeric config, if the topic sets it.
+    pub fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+        self.others.get(name)?.parse().ok()
+    }
+
+    /// `segment.ms`.
+    pub fn segment_age(&self) -> Millis {
+        self.number("segment.ms")
+            .unwrap_or(topic_configs::SEGMENT_MS)
+    }
+
+    /// When to compact; `None` unless `cleanup.policy` includes `compact`.
+    pub fn compaction(&self) -> Option<Compaction> {
+        let default = Compaction::new(self.delete_retention);
+        self.compacts.then(|| Compaction {
+            min_lag: self
+                .number("min.compaction.lag.ms")
+                .unwrap_or(default.min_lag),
+            max_lag: self
+                .number("max.compaction.lag.ms")
+                .unwrap_or(default.max_lag),
+            min_dirty_ratio: self
+                .number("min.cleanable.dirty.ratio")
+                .unwrap_or(default.min_dirty_ratio),
+            ..default
+        })
+    }
+
     /// All of them by the names that topics have for them.
-    pub fn told(&self) -> [(&'static str, String); 9] {
+    pub fn told(&self) -> Vec<(&'static str, String)> {
         let or_all = |number: Option<i64>| number.unwrap_or(-1).to_string();
         let policies = [("compact", self.compacts), ("delete", self.deletes)];
         let policies = policies.into_iter().filter(|(_, has_it)| *has_it);
         let policies: Vec<_> = policies.map(|(name, _)| name).collect();
         let bytes = self.retention.bytes.map(|bytes| bytes as i64);
-        [
+        let own = [
             ("cleanup.policy", policies.join(",")),
             ("delete.retention.ms", self.delete_retention.to_string()),
             UNFLUSHED.told(self.is_unflushed),
@@ -166,7 +197,10 @@ impl TopicSettings {
             ("retention.bytes", or_all(bytes)),
             ("retention.ms", or_all(self.retention.age)),
             ("segment.bytes", self.segment_bytes.to_string()),
-        ]
+        ];
+        let defaults = CONFIGS.iter().map(|one| (one.name, one.default.to_owned()));
+        let all: BTreeMap<_, _> = defaults.chain(own).chain(self.others.clone()).collect();
+        all.into_iter().collect()
     }
 
     /// With these of a topic's own.
@@ -202,23 +236,29 @@ impl TopicSettings {
                     with.deletes = policies.contains(&"delete");
                     with.compacts = policies.contains(&"compact");
                 }
-                name if name == UNFLUSHED.name => with.is_unflushed = UNFLUSHED.read(value)?,
+                // Syncing every record also satisfies "at least every N records".
+                name if name == UNFLUSHED.name => {
+                    number(1)?;
+                    with.is_unflushed = value == UNFLUSHED.other;
+                    with.others.insert(UNFLUSHED.name, value.clone());
+                }
                 name if name == APPEND_TIME.name => {
                     with.has_append_time = APPEND_TIME.read(value)?
                 }
-                other => match ALWAYS.iter().find(|(known, _)| *known == other) {
-                    Some((_, always)) if *always == value.as_str() => {}
-                    Some((_, always)) => {
-                        return Err(format!("{name}={value}: it is always {always} here"));
-                    }
-                    None => {
-                        return Err(format!(
-                            "{name} is not known here; retention.ms, retention.bytes, segment.bytes, max.message.bytes, \
-                             min.insync.replicas, cleanup.policy, delete.retention.ms, flush.messages and message.timestamp.type are"
-                        ));
-                    }
-                },
+                other => {
+                    let config = topic_configs::validate(other, value)?;
+                    with.others.insert(config.name, value.clone());
+                }
             }
+        }
+        if with.is_unflushed && with.number("flush.ms").is_some_and(|ms: i64| ms < i64::MAX) {
+            return Err("flush.ms: timed flushes are not supported; remove flush.messages to sync every record".into());
+        }
+        if with
+            .compaction()
+            .is_some_and(|one| one.max_lag < one.min_lag)
+        {
+            return Err("max.compaction.lag.ms must not be less than min.compaction.lag.ms".into());
         }
         Ok(with)
     }
@@ -251,21 +291,26 @@ mod tests {
         assert!(compacted.compacts && compacted.kept() == Retention::default());
         let both = with("cleanup.policy", "compact, delete").unwrap();
         assert!(both.compacts && both.deletes);
-        assert!(with("compression.type", "producer").is_ok());
+        assert!(!with("flush.messages", "10").unwrap().is_unflushed);
         for (name, value) in [
-            ("compression.type", "gzip"),
+            ("compression.type", "rar"),
+            ("remote.storage.enable", "true"),
+            ("unclean.leader.election.enable", "true"),
+            ("min.cleanable.dirty.ratio", "NaN"),
+            ("segment.ms", "0"),
             ("retention.ms", "-2"),
             ("segment.bytes", "much"),
             ("cleanup.policy", "compost"),
             ("delete.retention.ms", "-1"),
-            ("flush.messages", "10"),
+            ("flush.messages", "0"),
             ("message.timestamp.type", "Now"),
             ("compression", "x"),
         ] {
             assert!(with(name, value).unwrap_err().contains(name));
         }
         for (name, value) in compacted.told() {
-            assert_eq!(with(name, &value).unwrap().told().len(), 9, "{name}");
+            let told = with(name, &value).unwrap().told();
+            assert!(told.contains(&(name, value)), "{name}");
         }
     }
 }

@@ -83,6 +83,9 @@ pub struct MemberSettings {
     /// How long records are kept of a topic that does not say it itself
     #[arg(long, default_value_t = limits::RETENTION_MS.default)]
     pub retention_ms: i64,
+    /// Whether a topic is created when a client first uses it
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = true)]
+    pub auto_create_topics: bool,
     /// A consumer group that begins waits so long for more members
     #[arg(long, default_value_t = 1000)]
     pub first_rebalance_delay_ms: u32,
@@ -166,12 +169,17 @@ impl MemberSettings {
             beat_every: BEAT_EVERY,
             lag: LAG,
             partitions: self.partitions.into(),
+            auto_create_topics: self.auto_create_topics,
+            max_request_bytes: self.max_request_bytes,
             max_partitions: self.partitions_per_broker,
             max_fetch_bytes: self.max_fetch_bytes,
             first_rebalance_delay: self.first_rebalance_delay_ms.into(),
             scrub_every: SCRUB_EVERY,
             topic: TopicSettings {
                 retention,
+                max_message_bytes: TopicSettings::default()
+                    .max_message_bytes
+                    .min(self.max_request_bytes),
                 ..TopicSettings::default()
             },
             machine: machine(),

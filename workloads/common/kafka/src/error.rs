@@ -73,6 +73,8 @@ codes! {
     REBALANCE_IN_PROGRESS = 27;
     /// There is no room for more offsets.
     INVALID_COMMIT_OFFSET_SIZE = 28;
+    /// A record's timestamp is outside the range that the topic allows.
+    INVALID_TIMESTAMP = 32;
     /// The version is not spoken here.
     UNSUPPORTED_VERSION = 35;
     /// The topic is there.
@@ -113,12 +115,16 @@ codes! {
     GROUP_MAX_SIZE_REACHED = 81;
     /// Another has taken the place of this static member.
     FENCED_INSTANCE_ID = 82;
+    /// No replica of the partition is alive.
+    ELIGIBLE_LEADERS_NOT_AVAILABLE = 83;
     /// It is as it should be.
     ELECTION_NOT_NEEDED = 84;
     /// Members of the group read the topic.
     GROUP_SUBSCRIBED_TO_TOPIC = 86;
     /// A record must not be as it is.
     INVALID_RECORD = 87;
+    /// No topic has this id.
+    UNKNOWN_TOPIC_ID = 100;
 }
 
 impl Value for ErrorCode {

@@ -13,10 +13,14 @@ const SEVERAL: i32 = 3;
 /// Its lines: whether there are others, and one for each limit.
 pub(super) fn lines(valid: &ValidCommitLog) -> String {
     let numbers = json!({ "topics": *valid.topics, "limits": *valid.limits });
-    let others = match valid.has_several() {
+    let mut others = match valid.has_several() {
         true => format!("brokers: {SEVERAL}\n"),
         false => String::new(),
     };
+    // An older broker rejects this key, so it is written only when it differs from the default.
+    if valid.topics.auto_create == Some(false) {
+        others.push_str("autoCreateTopics: false\n");
+    }
     LIMITS.iter().fold(others, |mut file, limit| {
         let (key, number) = (limit.key(), &numbers[limit.block()][limit.key()]);
         let _ = writeln!(file, "{key}: {number}");

@@ -6,17 +6,52 @@ use quorate_kafka::apis::*;
 
 use super::serve::{Serve, once};
 use super::topics::{check_lengths, refusal, too_late};
-use super::{Broker, offsets};
+use super::{Broker, forget, offsets};
 use crate::Millis;
 use crate::clients::Call;
 use crate::cluster::{Alter, Command, Outcome, Topic};
-use crate::settings::{ALWAYS, TopicSettings};
+use crate::settings::{REPLICAS, TopicSettings};
 
 /// Why something is as before.
 type Refusal = (ErrorCode, String);
 
 /// Settings that are lists of words.
-const LISTS: [&str; 1] = ["cleanup.policy"];
+const LISTS: [&str; 3] = [
+    "cleanup.policy",
+    "leader.replication.throttled.replicas",
+    "follower.replication.throttled.replicas",
+];
+/// Topic configs, and the broker configs that hold their defaults.
+const BROKER_DEFAULTS: [(&str, &str); 16] = [
+    ("cleanup.policy", "log.cleanup.policy"),
+    ("compression.type", "compression.type"),
+    ("delete.retention.ms", "log.cleaner.delete.retention.ms"),
+    ("flush.messages", "log.flush.interval.messages"),
+    ("max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"),
+    ("max.message.bytes", "message.max.bytes"),
+    (
+        "message.timestamp.after.max.ms",
+        "log.message.timestamp.after.max.ms",
+    ),
+    (
+        "message.timestamp.before.max.ms",
+        "log.message.timestamp.before.max.ms",
+    ),
+    ("message.timestamp.type", "log.message.timestamp.type"),
+    (
+        "min.cleanable.dirty.ratio",
+        "log.cleaner.min.cleanable.ratio",
+    ),
+    ("min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"),
+    ("retention.bytes", "log.retention.bytes"),
+    ("retention.ms", "log.retention.ms"),
+    ("segment.bytes", "log.segment.bytes"),
+    ("segment.ms", "log.roll.ms"),
+    (
+        "unclean.leader.election.enable",
+        "unclean.leader.election.enable",
+    ),
+];
 /// The one that the cluster must know, too.
 const LEAST_IN_SYNC: &str = "min.insync.replicas";
 
@@ -109,12 +144,7 @@ impl Broker {
                 ..described(name, value)
             }
         });
-        let always = ALWAYS.map(|(name, value)| DescribedSetting {
-            is_read_only: true,
-            source: Source::DEFAULT,
-            ..described(name, value.to_owned())
-        });
-        Ok(settings.chain(always).collect())
+        Ok(settings.collect())
     }
 
     /// The same for who has just made the topic.
@@ -140,9 +170,35 @@ impl Broker {
             return Err((ErrorCode::INVALID_REQUEST, why));
         }
         let listener = format!("PLAINTEXT://{}:{}", own.host, own.port);
+        let replicas = REPLICAS.min(own.brokers);
         let settings = [
             ("advertised.listeners", listener),
-            ("auto.create.topics.enable", "true".into()),
+            (
+                "auto.create.topics.enable",
+                own.auto_create_topics.to_string(),
+            ),
+            ("auto.leader.rebalance.enable", "true".into()),
+            ("default.replication.factor", replicas.to_string()),
+            ("delete.topic.enable", "true".into()),
+            ("fetch.max.bytes", own.max_fetch_bytes.to_string()),
+            (
+                "group.initial.rebalance.delay.ms",
+                own.first_rebalance_delay.to_string(),
+            ),
+            (
+                LEAST_IN_SYNC,
+                own.topic.least_in_sync.min(replicas).to_string(),
+            ),
+            ("node.id", own.broker.to_string()),
+            (
+                "offsets.retention.minutes",
+                (forget::SILENCE / 60_000).to_string(),
+            ),
+            ("offsets.topic.replication.factor", replicas.to_string()),
+            (
+                "socket.request.max.bytes",
+                own.max_request_bytes.to_string(),
+            ),
             ("broker.id", own.broker.to_string()),
             ("broker.rack", own.zone.clone()),
             ("num.partitions", own.partitions.to_string()),
@@ -151,12 +207,28 @@ impl Broker {
                 offsets::PARTITIONS.to_string(),
             ),
         ];
+        let defaults = own.topic.told().into_iter().filter_map(|(name, value)| {
+            let (_, of_broker) = BROKER_DEFAULTS.iter().find(|one| one.0 == name)?;
+            Some((*of_broker, value))
+        });
+        let settings = settings.into_iter().chain(defaults);
         let settings = settings.map(|(name, value)| DescribedSetting {
             is_read_only: true,
             source: Source::BROKER,
             ..described(name, value)
         });
-        Ok(settings.into())
+        Ok(settings.collect())
+    }
+
+    /// Rejects a new `max.message.bytes` that no request could carry. Stored values are not checked: the limit may have been lowered.
+    pub(super) fn check_max_message_bytes(&self, new: &[NewSetting]) -> Result<(), Refusal> {
+        let max = self.settings.max_request_bytes;
+        let named = new.iter().filter(|one| one.name == "max.message.bytes");
+        let mut values = named.filter_map(|one| one.value.as_ref()?.parse::<usize>().ok());
+        values.find(|bytes| *bytes > max).map_or(Ok(()), |bytes| {
+            let why = format!("max.message.bytes={bytes} exceeds the largest request, {max} bytes: raise spec.limits.maxRequestBytes first");
+            Err((ErrorCode::INVALID_CONFIG, why))
+        })
     }
 
     fn alterable(&self, kind: i8, name: &str) -> Result<&Topic, Refusal> {
@@ -204,7 +276,10 @@ impl Broker {
         let known = with.told().into_iter().find(|(known, _)| *known == name);
         let known = known.map_or_else(String::new, |(_, value)| value);
         let more: Vec<_> = more.split(',').map(str::trim).collect();
-        let mut words: Vec<_> = known.split(',').filter(|one| !more.contains(one)).collect();
+        let mut words: Vec<_> = known
+            .split(',')
+            .filter(|one| !one.is_empty() && !more.contains(one))
+            .collect();
         if adds {
             words.extend(more);
         }
@@ -218,6 +293,7 @@ impl Broker {
         replaces: bool,
     ) -> Result<Alter, Refusal> {
         check_lengths(&settings)?;
+        self.check_max_message_bytes(&settings)?;
         let mut alter = Alter {
             topic: topic.id,
             settings,

@@ -15,7 +15,7 @@ use crate::cluster::State;
 use crate::partition::{Place, Until};
 
 /// A group without members and without a word is forgotten after a week, as Kafka does it.
-const SILENCE: Millis = 7 * 24 * 3600 * 1000;
+pub const SILENCE: Millis = 7 * 24 * 3600 * 1000;
 
 /// What to do when it is known what became of each group.
 type Then = Box<dyn FnOnce(&mut Broker, Vec<ErrorCode>) + Send>;

@@ -1,5 +1,4 @@
-//! Metadata. A topic that is asked for and not there is made, unless the client says no: that is what Kafka does, and what its
-//! clients count on.
+//! Metadata. As in Kafka, a missing topic is created if both the request and the broker's settings allow it.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
@@ -47,12 +46,18 @@ impl Broker {
         let names = once(names, String::clone);
         let topics = &self.seat.state.topics;
         let missing = names.iter().filter(|name| !topics.contains_key(*name));
-        let missing = missing.filter(|name| request.creates && is_name(name));
+        let creates = request.creates && self.settings.auto_create_topics;
+        let missing = missing.filter(|name| creates && is_name(name));
         let missing: Vec<_> = missing.cloned().map(Wanted::of).collect();
         if missing.is_empty() {
             return Some(self.metadata(&names));
         }
-        let creations = missing.into_iter().map(|wanted| self.creation(wanted));
+        let creations = missing
+            .into_iter()
+            .map(|wanted| match wanted.name == offsets::TOPIC {
+                true => self.offsets_creation(),
+                false => self.creation(wanted),
+            });
         let creations = creations.collect();
         let call = call.clone();
         let then = move |broker: &mut Broker, _, _| {

@@ -125,6 +125,8 @@ pub struct Broker {
     /// Where they leave records unread.
     unread: unread::Unread,
     retain_at: Millis,
+    /// Partitions whose active segment is still to be checked against `segment.ms`.
+    to_roll: BTreeSet<PartitionId>,
     /// The partition that was compacted last.
     cleaned: Option<PartitionId>,
     scrubbing: scrub::Scrubbing,
@@ -179,6 +181,7 @@ impl Broker {
             heard_of: BTreeMap::new(),
             unread: BTreeMap::new(),
             retain_at: now + RETAIN_EVERY,
+            to_roll: BTreeSet::new(),
             cleaned: None,
             scrubbing: scrub::Scrubbing::default(),
         };
@@ -300,9 +303,11 @@ impl Broker {
             self.repairing.clear();
             self.retain_at = now + RETAIN_EVERY;
         }
+        self.roll_segments(now);
         let next = self.tick_groups(now).min(self.retain_at);
         let next = next.min(self.seat.due()).min(self.repeat_at);
-        let next = if self.lacks_logs { now } else { next };
+        let has_work = self.lacks_logs || !self.to_roll.is_empty();
+        let next = if has_work { now } else { next };
         self.deadlines
             .first()
             .map_or(next, |(due, _)| next.min(*due))

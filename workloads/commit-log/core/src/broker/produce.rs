@@ -138,8 +138,10 @@ impl Broker {
         if topic == offsets::TOPIC {
             return Err(ErrorCode::INVALID_TOPIC);
         }
+        let clocks = now + self.clock_skew.min(0)..=now + self.clock_skew.max(0);
         let (id, partition) = self.partition(topic, batch.index)?;
         let records = batch.records.as_deref().unwrap_or_default();
+        partition.check_limits(records, clocks)?;
         let appended = partition.append(records, until, now);
         let is_unflushed = partition.is_unflushed();
         self.appended(id);

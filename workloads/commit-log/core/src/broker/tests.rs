@@ -1,5 +1,6 @@
 mod admin;
 mod adrift;
+mod configs;
 mod fetch;
 mod groups;
 mod look;
@@ -48,6 +49,8 @@ impl Lab {
             beat_every: 100,
             lag: 1000,
             partitions: 2,
+            auto_create_topics: true,
+            max_request_bytes: 4 << 20,
             max_partitions: 50,
             max_fetch_bytes: 1 << 20,
             first_rebalance_delay: 100,

@@ -11,6 +11,8 @@ use crate::cluster::{Command, Create, Delete, Outcome};
 use crate::settings::REPLICAS;
 
 const LONGEST_NAME: usize = 249;
+/// Each roll syncs several files on the event loop, which must keep sending heartbeats.
+const MAX_ROLLS_PER_TICK: usize = 16;
 
 /// A topic to be. What is not said is as this broker thinks right.
 #[derive(Clone, Debug, Default)]
@@ -63,8 +65,18 @@ impl Broker {
                 continue;
             };
             let of_topic = self.partitions.range_mut(PartitionId::all_of(topic.id));
-            of_topic.for_each(|(_, partition)| partition.retain(settings.kept(), now));
+            for (id, partition) in of_topic {
+                self.to_roll.insert(*id);
+                partition.retain(settings.kept(), now);
+            }
         }
+    }
+
+    /// Applies `segment.ms` to some of the partitions that are due for a check.
+    pub(super) fn roll_segments(&mut self, now: Millis) {
+        let due = std::iter::from_fn(|| self.to_roll.pop_first());
+        let rolled = due.filter(|id| self.partitions.get_mut(id).is_some_and(|one| one.roll(now)));
+        rolled.take(MAX_ROLLS_PER_TICK).for_each(drop);
     }
 
     /// What can be said of a topic to be without asking anybody.
@@ -79,6 +91,7 @@ impl Broker {
             return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
         }
         check_lengths(&topic.settings)?;
+        self.check_max_message_bytes(&topic.settings)?;
         let known = self.settings.topic.with(&topic.settings);
         known.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
         Ok(())

@@ -46,7 +46,7 @@ use segment::Segment;
 use tail::Tail;
 use witness::Witness;
 
-pub use clean::{Clean, MOST_UNPACKED};
+pub use clean::{Clean, Compaction, MOST_UNPACKED};
 pub use fetch::Fetched;
 pub use read::Found;
 pub use retain::Retention;

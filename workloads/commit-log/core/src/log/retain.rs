@@ -16,6 +16,24 @@ pub struct Retention {
 }
 
 impl Log {
+    /// Closes the active segment if its first batch is older than `time`. Returns whether it did.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn roll_if_older(&mut self, time: Millis) -> Result<bool, LogError> {
+        self.live()?;
+        let is_old = self.starts_before(&self.tail.segment, time)?;
+        if is_old {
+            self.next_segment()?;
+        }
+        Ok(is_old)
+    }
+
+    /// Whether the first batch of a segment is older than `time`.
+    pub(super) fn starts_before(&self, segment: &Segment, time: Millis) -> Result<bool, LogError> {
+        Ok(time > 0 && segment.bytes > 0 && self.first_head(segment)?.newest_timestamp < time)
+    }
+
     /// Removes the segments that need not be kept, as far as all their records are below `limit`.
     ///
     /// # Errors

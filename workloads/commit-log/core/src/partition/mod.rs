@@ -2,6 +2,7 @@
 
 mod append;
 mod lead;
+mod limits;
 mod look;
 mod parted;
 mod scrub;
@@ -18,11 +19,12 @@ use quorate_store::LogError;
 
 use crate::clients::Ticket;
 use crate::cluster::{Keepers, Piece, Position, Step};
-use crate::log::{Clean, Fetched, Flush, Found, Log, Retention};
+use crate::log::{Clean, Compaction, Fetched, Flush, Found, Log, Retention};
 use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, Offset};
 use lead::Lead;
+use limits::RecordLimits;
 
 pub use waiting::{Place, Progress, Until, Waiting};
 
@@ -53,8 +55,13 @@ pub struct Partition {
     settled: Offset,
     /// The largest batch.
     most_bytes: usize,
-    /// If of each key only the latest value is kept: for how long its deletion is.
-    compacts: Option<Millis>,
+    /// The compaction policy of a compacted topic.
+    compacts: Option<Compaction>,
+    /// `segment.ms`.
+    segment_age: Millis,
+    /// When a segment was last closed for its age.
+    rolled_at: Millis,
+    record_limits: RecordLimits,
     /// Whether a replica has a record when it has written it, flushed or not.
     is_unflushed: bool,
     /// Whether records get the time at which they are appended.
@@ -75,6 +82,9 @@ impl Partition {
             settled: 0,
             most_bytes: 0,
             compacts: None,
+            segment_age: Millis::MAX,
+            rolled_at: Millis::MIN,
+            record_limits: RecordLimits::of(&TopicSettings::default()),
             is_unflushed: false,
             has_append_time: false,
             scrubbed: None,
@@ -101,7 +111,9 @@ impl Partition {
         self.most_bytes = settings.max_message_bytes;
         self.is_unflushed = settings.is_unflushed;
         self.has_append_time = settings.has_append_time;
-        self.compacts = settings.compacts.then_some(settings.delete_retention);
+        self.compacts = settings.compaction();
+        self.segment_age = settings.segment_age();
+        self.record_limits = RecordLimits::of(settings);
         if let Ok(log) = &mut self.log {
             log.divide(settings.segment_bytes);
         }
@@ -331,6 +343,22 @@ impl Partition {
         Ok(found.filter(|found| found.offset < limit))
     }
 
+    /// Applies `segment.ms`, on leaders and followers. Records with old timestamps close at most one segment per period.
+    /// Returns whether a segment was closed.
+    pub fn roll(&mut self, now: Millis) -> bool {
+        let time = now.saturating_sub(self.segment_age);
+        if let Ok(log) = &mut self.log
+            && self.rolled_at < time
+        {
+            let rolled = log.roll_if_older(time);
+            if self.judged(rolled) == Ok(true) {
+                self.rolled_at = now;
+                return true;
+            }
+        }
+        false
+    }
+
     /// See [`Log::retain`]. Followers keep what their leader does.
     pub fn retain(&mut self, keep: Retention, now: Millis) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
@@ -343,9 +371,9 @@ impl Partition {
 
     /// See [`Log::begin_clean`]; what is not acknowledged stays, and supersedes nothing. Each replica does that for itself.
     pub fn begin_clean(&mut self, now: Millis) -> Option<Clean> {
-        let patience = self.compacts?;
+        let policy = self.compacts?;
         let limit = self.high_watermark().unwrap_or(self.settled);
-        let begun = self.log.as_mut().ok()?.begin_clean(limit, patience, now);
+        let begun = self.log.as_mut().ok()?.begin_clean(limit, policy, now);
         self.judged(begun).ok().flatten()
     }
 

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::rc::Rc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::Message;
@@ -219,6 +220,10 @@ impl Shard {
     /// Does what is due. When it wants to be called next, but for `latest`.
     pub fn tick(&mut self, latest: Millis) -> Millis {
         self.broker.set_room(self.room.left());
+        if let Ok(wall) = SystemTime::now().duration_since(UNIX_EPOCH) {
+            self.broker
+                .set_clock_skew(wall.as_millis() as Millis - now());
+        }
         self.next_tick = self.broker.tick(now()).min(latest);
         let stranded = self.broker.stranded().into_iter();
         for outbox in stranded.filter_map(|client| self.clients.get(&client)) {

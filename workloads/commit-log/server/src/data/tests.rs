@@ -37,6 +37,8 @@ impl Member {
             beat_every: 100,
             lag: 1000,
             partitions: 1,
+            auto_create_topics: true,
+            max_request_bytes: 4 << 20,
             max_partitions: 10,
             max_fetch_bytes: 1 << 20,
             first_rebalance_delay: 0,

@@ -5,14 +5,20 @@ use quorate_kafka::ErrorCode;
 
 use super::{Alter, Command, Create, Outcome};
 use crate::settings::{APPEND_TIME, UNFLUSHED};
+use crate::topic_configs::needs_level_4;
 
 /// The highest feature level that this build knows (DESIGN, section 4).
-pub const FEATURE_LEVEL: u32 = 3;
+pub const FEATURE_LEVEL: u32 = 4;
 
 impl Command {
     /// The feature level of the builds that know it; 0 if all do.
     pub fn level(&self) -> u32 {
         match self {
+            Self::Create(Create { settings, .. }) | Self::Alter(Alter { settings, .. })
+                if settings.iter().any(needs_level_4) =>
+            {
+                4
+            }
             // An earlier build would take such a topic for one of which nothing is said.
             Self::Create(Create { settings, .. }) | Self::Alter(Alter { settings, .. })
                 if UNFLUSHED.is_on(settings) || APPEND_TIME.is_on(settings) =>

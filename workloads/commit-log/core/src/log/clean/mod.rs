@@ -41,6 +41,31 @@ pub const MOST_UNPACKED: usize = 64 << 20;
 /// The latest offset of each key.
 type Latest = BTreeMap<Box<[u8]>, Offset>;
 
+/// When a log is compacted.
+#[derive(Clone, Copy, Debug)]
+pub struct Compaction {
+    /// `delete.retention.ms`: how long a tombstone stays readable.
+    pub delete_retention: Millis,
+    /// `min.compaction.lag.ms`: a segment with a younger record is left alone.
+    pub min_lag: Millis,
+    /// `max.compaction.lag.ms`: an older uncompacted record starts a compaction whatever the ratio.
+    pub max_lag: Millis,
+    /// `min.cleanable.dirty.ratio`: the share of uncompacted bytes that starts a compaction.
+    pub min_dirty_ratio: f64,
+}
+
+impl Compaction {
+    /// Kafka's defaults, with this tombstone retention.
+    pub const fn new(delete_retention: Millis) -> Self {
+        Self {
+            delete_retention,
+            min_lag: 0,
+            max_lag: Millis::MAX,
+            min_dirty_ratio: 0.5,
+        }
+    }
+}
+
 /// A segment that is to be gone over.
 #[derive(Clone, Copy, Debug)]
 struct Part {
@@ -93,31 +118,48 @@ impl Log {
         Ok(())
     }
 
-    /// Begins to remove what was superseded, as far as all is below `limit`, if as much has come as was left the last time. Deletions
-    /// stay for `patience`.
+    /// Starts a compaction of the segments below `limit`, if `policy` says that one is due.
     ///
     /// # Errors
     /// The disk refused.
     pub fn begin_clean(
         &mut self,
         limit: Offset,
-        patience: Millis,
+        policy: Compaction,
         now: Millis,
     ) -> Result<Option<Clean>, LogError> {
         self.live()?;
-        let (mut old, mut new) = (0, self.tail.segment.bytes);
+        let is_young = |segment: &&Segment| {
+            policy.min_lag > 0 && segment.index.newest > now.saturating_sub(policy.min_lag)
+        };
+        let young = self.segments().find(is_young).map(|segment| segment.base);
+        let (mut clean, mut closed) = (0, 0);
         for part in self.parts() {
-            match part.end <= self.cleaned {
-                true => old += part.bytes,
-                false => new += part.bytes,
+            if part.end <= self.cleaned {
+                clean += part.bytes;
+            } else if young.is_none_or(|young| part.end <= young) {
+                closed += part.bytes;
             }
         }
-        if new < old.max(LEAST.min(self.segment_bytes)) {
-            return Ok(None);
-        }
-        if self.tail.segment.bytes > new / 2 {
+        let active = young.map_or(self.tail.segment.bytes, |_| 0);
+        let is_dirty = |bytes: u64| {
+            bytes > 0 && bytes as f64 >= policy.min_dirty_ratio * (clean + bytes) as f64
+        };
+        let is_large =
+            closed + active >= LEAST.min(self.segment_bytes) && is_dirty(closed + active);
+        let is_overdue =
+            |segment: &Segment| self.starts_before(segment, now.saturating_sub(policy.max_lag));
+        // The active segment is closed even while it is young, or steady traffic would keep its oldest record in it.
+        if is_large && active > closed || is_overdue(&self.tail.segment)? {
             self.next_segment()?;
+        } else if !is_large && !is_dirty(closed) {
+            let mut parts = self.finished.iter().zip(self.parts());
+            let first_dirty = parts.find(|(_, part)| part.end > self.cleaned);
+            if !first_dirty.map_or(Ok(false), |(segment, _)| is_overdue(segment))? {
+                return Ok(None);
+            }
         }
+        let limit = young.map_or(limit, |young| young.min(limit));
         let mut groups: VecDeque<Vec<Part>> = VecDeque::new();
         for part in self.parts().take_while(|part| part.end <= limit) {
             let fits = |group: &&mut Vec<Part>| {
@@ -141,7 +183,7 @@ impl Log {
             dirty: self.cleaned,
             latest: None,
             now,
-            horizon: now.saturating_add(patience),
+            horizon: now.saturating_add(policy.delete_retention),
             written: None,
         }))
     }

@@ -62,7 +62,9 @@ fn read(log: &Log) -> Records {
 
 fn clean(log: &mut Log, now: Millis) {
     let limit = log.end();
-    let mut next = log.begin_clean(limit, PATIENCE, now).unwrap();
+    let mut next = log
+        .begin_clean(limit, Compaction::new(PATIENCE), now)
+        .unwrap();
     while let Some(mut clean) = next {
         let became = clean.run();
         next = log.end_clean(clean, became).unwrap();
@@ -87,7 +89,9 @@ fn the_latest_value_of_each_key_stays_whatever_happens_meanwhile() {
             }
             flush(&mut log);
             let limit = rng.i64(0..=log.end());
-            let mut next = log.begin_clean(limit, PATIENCE, round * 10).unwrap();
+            let mut next = log
+                .begin_clean(limit, Compaction::new(PATIENCE), round * 10)
+                .unwrap();
             while let Some(mut clean) = next {
                 let became = clean.run();
                 if rng.u8(..6) == 0 {
