@@ -51,13 +51,16 @@ impl Serve for CreatePartitionsRequest {
 
 impl Serve for ElectLeadersRequest {
     fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<ElectLeadersAnswer> {
-        if self.kind != Self::PREFERRED {
-            return Some(ElectLeadersAnswer {
-                // Nobody leads here who may lack something that was acknowledged.
-                error: ErrorCode::INVALID_REQUEST,
-                ..ElectLeadersAnswer::default()
-            });
-        }
+        let election = match self.kind {
+            Self::PREFERRED => Command::Elect,
+            Self::UNCLEAN => Command::ElectUnclean,
+            _ => {
+                return Some(ElectLeadersAnswer {
+                    error: ErrorCode::INVALID_REQUEST,
+                    ..ElectLeadersAnswer::default()
+                });
+            }
+        };
         let is_everywhere = self.topics.is_none();
         let topics = self.topics.unwrap_or_else(|| broker.all_partitions());
         let (mut elections, mut known) = (Vec::new(), Vec::new());
@@ -66,7 +69,7 @@ impl Serve for ElectLeadersRequest {
                 let id = broker.id(&topic.name, *index);
                 known.push(id.is_ok());
                 elections.extend(id.map(|id| {
-                    Command::Elect(Elect {
+                    election(Elect {
                         topic: id.topic,
                         index: id.index,
                     })

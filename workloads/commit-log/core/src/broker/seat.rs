@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Broker;
+use super::{Broker, PartitionId};
 use crate::Millis;
 use crate::cluster::{
     Ask, Beat, Command, Controls, End, Envelope, Extent, Keepers, Member, Message, Outcome,
@@ -149,7 +149,38 @@ impl Broker {
     /// How many partitions others lead that this broker keeps first, and is to lead again.
     pub fn displaced_in(&self) -> usize {
         let own = self.settings.broker;
-        self.count(|keepers, _| keepers.replicas.first() == Some(&own) && keepers.leader != own)
+        self.count(|keepers, _| {
+            keepers.replicas.first() == Some(&own)
+                && ![own, Keepers::NOBODY].contains(&keepers.leader)
+        })
+    }
+
+    /// The partitions with a replica here that have no leader although this broker is live, by topic and index. Those in
+    /// [`Broker::faults`] are left out.
+    pub fn leaderless(&self) -> Vec<(&str, i32)> {
+        let (state, own) = (&self.seat.state, self.settings.broker);
+        let mut found = Vec::new();
+        if !self.is_member() || !state.is_live(own) {
+            return found;
+        }
+        for (name, topic) in &state.topics {
+            for (index, keepers) in (0..).zip(&topic.partitions) {
+                let is_faulty = || {
+                    let here = self.partitions.get(&PartitionId {
+                        topic: topic.id,
+                        index,
+                    });
+                    here.is_some_and(|here| here.fault().is_some())
+                };
+                if keepers.leader == Keepers::NOBODY
+                    && keepers.replicas.contains(&own)
+                    && !is_faulty()
+                {
+                    found.push((name.as_str(), index));
+                }
+            }
+        }
+        found
     }
 
     fn count(&self, is_meant: impl Fn(&Keepers, usize) -> bool) -> usize {

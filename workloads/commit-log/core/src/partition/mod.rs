@@ -163,8 +163,10 @@ impl Partition {
     /// Up to where somebody can read who is at an offset. A new leader that does not know yet how far its predecessor had come may have
     /// heard that from it, in part: whoever is behind that need not wait.
     fn readable(&self, from: Offset) -> Result<Offset, ErrorCode> {
+        // After an unclean election the leader may have less than was acknowledged.
+        let told = self.told.min(self.log.as_ref().map_or(self.told, Log::end));
         match self.high_watermark() {
-            Err(_) if self.lead().is_ok() && from < self.told => Ok(self.told),
+            Err(_) if self.lead().is_ok() && from < told => Ok(told),
             known => known,
         }
     }
@@ -457,6 +459,9 @@ impl Partition {
         let taken = taken.and_then(|()| log.start_at(piece.start.min(log.end())));
         if agrees {
             self.settled = self.settled.max(piece.acknowledged.min(log.end()));
+        } else if log.end() < self.settled {
+            // Acknowledged records were truncated. After an unclean election their offsets are used again.
+            (self.told, self.settled) = (piece.acknowledged, log.end());
         }
         // A disk that is only full will have room again, and the leader is asked again.
         if !log.is_usable() {

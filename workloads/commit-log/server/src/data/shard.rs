@@ -254,6 +254,12 @@ impl Shard {
         let faults = self.broker.faults().map(|(topic, index, error)| {
             format!("partition {index} of {topic} is out of use: {error}")
         });
+        let leaderless = self.broker.leaderless().into_iter().map(|(topic, index)| {
+            format!(
+                "partition {index} of {topic} has no leader: no live replica is known to have all its records. Bring one back, or \
+                 accept the loss with kafka-leader-election.sh --election-type unclean"
+            )
+        });
         let (topics, partitions) = self.broker.size();
         let agreed = self.broker.agreed();
         let size = CommitLogSize {
@@ -274,7 +280,7 @@ impl Shard {
             is_replaced: self.broker.is_replaced(),
             unread,
             first_unread,
-            faults: faults.collect(),
+            faults: faults.chain(leaderless).collect(),
         };
         self.metrics.publish(&report);
         report

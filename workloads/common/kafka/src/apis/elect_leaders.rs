@@ -16,6 +16,8 @@ impl Request for ElectLeadersRequest {
 impl ElectLeadersRequest {
     /// The first of the replicas.
     pub const PREFERRED: i8 = 0;
+    /// Any live replica of a leaderless partition, even one that lacks acknowledged records.
+    pub const UNCLEAN: i8 = 1;
 }
 
 crate::message! {

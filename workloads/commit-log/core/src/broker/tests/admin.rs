@@ -379,3 +379,57 @@ fn a_config_too_long_for_the_metadata_log_is_refused() {
         assert_eq!(lab.ask(client, 2, &alter).resources[0].error, error);
     }
 }
+
+#[test]
+fn a_partition_that_lost_its_only_replica_is_offline_until_an_unclean_election() {
+    let agreed = MemFs::default();
+    let mut lab = Lab::with(&MemFs::default(), &agreed, Lab::settings(), 0);
+    let client = lab.broker.connect();
+    let topic = NewTopic {
+        name: "t".into(),
+        partitions: 1,
+        replicas: 1,
+        ..NewTopic::default()
+    };
+    let create = CreateTopicsRequest {
+        topics: vec![topic],
+        ..CreateTopicsRequest::default()
+    };
+    lab.ask(client, 5, &create);
+    lab.ask(client, 9, &produce("lost", Stamp::NONE));
+    assert_eq!(lab.broker.leaderless(), []);
+
+    let empty = MemFs::default();
+    // The lab derives the incarnation from what was written to the disk.
+    empty
+        .create(Path::new("other"))
+        .unwrap()
+        .write_at(0, b"x")
+        .unwrap();
+    let mut lab = Lab::with(&empty, &agreed, Lab::settings(), 0);
+    let client = lab.broker.connect();
+    assert_eq!(lab.broker.leaderless(), [("t", 0)]);
+    assert_eq!(
+        lab.broker.displaced_in(),
+        0,
+        "an upgrade must not wait for it"
+    );
+    let topic = OffsetTopic {
+        name: "t".into(),
+        partitions: vec![0],
+    };
+    let elect = ElectLeadersRequest {
+        kind: ElectLeadersRequest::UNCLEAN,
+        topics: Some(vec![topic]),
+        timeout_ms: 0,
+    };
+    for expected in [ErrorCode::NONE, ErrorCode::ELECTION_NOT_NEEDED] {
+        assert_eq!(
+            lab.ask(client, 2, &elect).topics[0].partitions[0].error,
+            expected
+        );
+    }
+    assert_eq!(lab.broker.leaderless(), []);
+    let answer = lab.ask(client, 9, &produce("new", Stamp::NONE));
+    assert_eq!(outcome(&answer), (ErrorCode::NONE, 0));
+}

@@ -31,7 +31,7 @@ quorate_kafka::message! {
         only_validates: bool,
     }
 
-    /// The first replica is to lead.
+    /// The partition of a leader election.
     struct Elect {
         /// The topic.
         topic: u128,
@@ -115,6 +115,40 @@ impl State {
             return refuse(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, why);
         }
         keepers.abdicate(keepers.leader);
+        self.settle();
+        Ok(0)
+    }
+
+    /// Elects the live replica with the longest known log. Its log becomes the truth: the others truncate to it when they return.
+    pub(super) fn elect_unclean(&mut self, elect: &Elect) -> Result<i64, Outcome> {
+        let live = self.brokers.iter().filter(|(_, member)| !member.is_fenced);
+        let live: Vec<_> = live.map(|(broker, _)| *broker).collect();
+        let Some((keepers, _)) = self.keepers_mut(elect.topic, elect.index) else {
+            return no_topic();
+        };
+        if keepers.leader != Keepers::NOBODY {
+            let why = format!("broker {} leads the partition", keepers.leader);
+            return refuse(ErrorCode::ELECTION_NOT_NEEDED, why);
+        }
+        // Reversed, so that the earlier replica wins a tie.
+        let candidates = keepers
+            .replicas
+            .iter()
+            .rev()
+            .filter(|one| live.contains(one));
+        let extent = |broker: &&i32| {
+            keepers
+                .unproven
+                .get(*broker)
+                .map(|one| (one.last_epoch, one.end))
+        };
+        let Some(leader) = candidates.max_by_key(extent).copied() else {
+            let why = "no replica of the partition is alive".into();
+            return refuse(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
+        };
+        keepers.in_sync = [leader].into();
+        keepers.stand_by.clear();
+        keepers.unproven.clear();
         self.settle();
         Ok(0)
     }

@@ -40,6 +40,8 @@ choice! {
         12 Grow(Grow),
         /// Who keeps a partition first is to lead it.
         13 Elect(Elect),
+        /// A live replica leads a leaderless partition, although it may lack acknowledged records.
+        14 ElectUnclean(Elect),
     }
 }
 
@@ -177,6 +179,7 @@ impl State {
             Command::Alter(alter) => self.alter(&alter),
             Command::Grow(grow) => self.grow(&grow),
             Command::Elect(elect) => self.elect(&elect),
+            Command::ElectUnclean(elect) => self.elect_unclean(&elect),
             Command::TakeProducerIds(_) => {
                 self.next_producer += PRODUCER_IDS;
                 Ok(self.next_producer - PRODUCER_IDS)

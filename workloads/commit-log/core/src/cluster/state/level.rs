@@ -36,6 +36,7 @@ impl Command {
             | Self::Begin(_)
             | Self::Resize(_) => 0,
             Self::Alter(_) | Self::Grow(_) | Self::Elect(_) => 2,
+            Self::ElectUnclean(_) => 4,
         }
     }
 }

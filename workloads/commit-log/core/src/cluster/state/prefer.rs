@@ -4,13 +4,13 @@
 use super::{Elect, Keepers, State};
 
 impl State {
-    /// Whether every partition has a leader, and every replica all that was acknowledged.
+    /// Whether all replicas are in sync. Leaderless partitions do not count: they may stay offline until an operator acts.
     pub fn is_whole(&self) -> bool {
         let topics = self.topics.values();
         let mut partitions = topics.flat_map(|topic| &topic.partitions);
         partitions.all(|keepers| {
             let mut replicas = keepers.replicas.iter();
-            keepers.leader != Keepers::NOBODY && replicas.all(|one| keepers.in_sync.contains(one))
+            keepers.leader == Keepers::NOBODY || replicas.all(|one| keepers.in_sync.contains(one))
         })
     }
 
@@ -24,7 +24,8 @@ impl State {
             let partitions = (0..).zip(&topic.partitions);
             partitions.map(|(index, keepers)| (topic.id, index, keepers))
         });
-        let astray = partitions.filter(|(_, _, one)| one.replicas.first() != Some(&one.leader));
+        let led = partitions.filter(|(_, _, one)| one.leader != Keepers::NOBODY);
+        let astray = led.filter(|(_, _, one)| one.replicas.first() != Some(&one.leader));
         let astray = astray.map(|(topic, index, _)| Elect { topic, index });
         astray.take(most).collect()
     }
@@ -32,8 +33,38 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{state, sync_all};
-    use super::super::{Command, Presence};
+    use quorate_kafka::ErrorCode;
+
+    use super::super::tests::{register, state, sync_all};
+    use super::super::{Command, Create, Elect, Keepers, Presence};
+
+    #[test]
+    fn a_leaderless_partition_does_not_stop_preferred_elections() {
+        let mut state = state(3, 3, 2);
+        state.apply(Command::Create(Create {
+            id: 8,
+            name: "single".into(),
+            partitions: 1,
+            replicas: 1,
+            most_on_broker: 100,
+            ..Create::default()
+        }));
+        let broker = state.topics["single"].partitions[0].leader;
+        // It returns with an empty volume.
+        state.apply(register(broker, 1, 2, 2));
+        assert_eq!(state.topics["single"].partitions[0].leader, Keepers::NOBODY);
+        (0..6).for_each(|index| sync_all(&mut state, index));
+        let topics: Vec<_> = state.astray(9).iter().map(|one| one.topic).collect();
+        assert_eq!(topics, [7, 7]);
+
+        let unclean = Command::ElectUnclean(Elect { topic: 8, index: 0 });
+        assert_eq!(unclean.level(), 4);
+        state.apply(Command::Fence(Presence { broker, session: 2 }));
+        assert_eq!(
+            state.apply(unclean).error,
+            ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE
+        );
+    }
 
     #[test]
     fn leaders_are_put_back_when_everybody_has_everything_and_not_before() {

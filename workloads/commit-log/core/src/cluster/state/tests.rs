@@ -70,7 +70,10 @@ fn sync(state: &State, in_sync: &[(i32, i64)]) -> Command {
 /// All replicas of a partition have everything.
 pub fn sync_all(state: &mut State, index: i32) {
     let keepers = &state.topics["t"].partitions[index as usize];
-    let in_sync = keepers.replicas.iter().map(|one| (*one, 1)).collect();
+    let in_sync = keepers.replicas.iter();
+    let in_sync = in_sync
+        .map(|one| (*one, state.brokers[one].session))
+        .collect();
     let sync = Sync {
         topic: 7,
         index,
