@@ -56,16 +56,18 @@ impl Serve for JoinGroupRequest {
         let delay = broker.settings.first_rebalance_delay;
         let is_new = !broker.groups.contains_key(&self.group);
         broker.group_bytes += if is_new { self.group.len() } else { 0 };
-        let group = broker.groups.entry(self.group.clone()).or_default();
+        let id = self.group.clone();
+        let group = broker.groups.entry(id.clone()).or_default();
         let (replies, more) = weighed(group, |group| group.join(call, self, name, delay, now));
         broker.group_bytes += more;
-        broker.reply(replies);
+        broker.reply_when_stored(id, call.ticket, replies, now);
         None
     }
 }
 
 impl Serve for SyncGroupRequest {
     fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<SyncGroupAnswer> {
+        let id = self.group.clone();
         let group = broker
             .groups_fit(UTMOST_BYTES)
             .and(broker.group(&self.group));
@@ -79,7 +81,7 @@ impl Serve for SyncGroupRequest {
             }
         };
         broker.group_bytes += more;
-        broker.reply(replies);
+        broker.reply_when_stored(id, call.ticket, replies, now);
         None
     }
 }
@@ -124,6 +126,7 @@ impl Serve for LeaveGroupRequest {
                 error,
             });
         }
+        broker.store_group(&self.group, now);
         let only = left.first().filter(|_| call.version < 3);
         Some(LeaveGroupAnswer {
             throttle_ms: 0,
@@ -213,6 +216,13 @@ impl Broker {
         for group in self.groups.values_mut().filter(is_due) {
             replies.extend(group.tick(now));
         }
+        let stale = self
+            .groups
+            .iter()
+            .filter(|(_, group)| group.needs_storing());
+        for name in stale.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
+            self.store_group(&name, now);
+        }
         self.groups.retain(|_, group| !group.is_empty());
         let groups = self.groups.iter();
         self.group_bytes = groups.map(|(name, group)| name.len() + group.bytes()).sum();
@@ -221,7 +231,7 @@ impl Broker {
         due.unwrap_or(Millis::MAX)
     }
 
-    fn reply(&mut self, replies: Replies) {
+    pub(super) fn reply(&mut self, replies: Replies) {
         for reply in replies {
             match reply {
                 Reply::Joined(call, answer) => self.answer::<JoinGroupRequest>(&call, &answer),

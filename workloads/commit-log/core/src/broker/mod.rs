@@ -7,6 +7,7 @@ mod cut;
 mod fetch;
 mod forget;
 mod group;
+mod group_store;
 mod identity;
 pub(crate) mod inherited;
 mod keep;
@@ -108,6 +109,7 @@ pub struct Broker {
     room: usize,
     commits: BTreeMap<Ticket, offsets::Waiting>,
     forgetting: BTreeMap<Ticket, forget::Waiting>,
+    group_writes: BTreeMap<Ticket, group_store::PendingWrite>,
     cuts: BTreeMap<Ticket, cut::Waiting>,
     /// When requests that wait are answered at the latest.
     deadlines: BTreeSet<(Millis, Ticket)>,
@@ -171,6 +173,7 @@ impl Broker {
             room: usize::MAX,
             commits: BTreeMap::new(),
             forgetting: BTreeMap::new(),
+            group_writes: BTreeMap::new(),
             cuts: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             groups: BTreeMap::new(),
@@ -288,6 +291,7 @@ impl Broker {
             self.deadlines.pop_first();
             self.give_up_produce(ticket);
             self.answer_cut(ticket);
+            self.finish_group_write(ticket, ErrorCode::REQUEST_TIMED_OUT);
             self.look_again(ticket, now);
         }
         if self.lacks_logs {
@@ -382,7 +386,7 @@ impl Broker {
         for (ticket, place, error) in progress.acknowledged {
             self.acknowledge(ticket, place, error);
         }
-        self.keep_groups(id);
+        self.keep_groups(id, now);
         for ticket in progress.readers {
             self.look_again(ticket, now);
         }
@@ -398,6 +402,8 @@ impl Broker {
         self.adrift.served(ticket);
         if self.commits.contains_key(&ticket) {
             self.acknowledge_commit(ticket, error);
+        } else if self.group_writes.contains_key(&ticket) {
+            self.finish_group_write(ticket, error);
         } else if self.forgetting.contains_key(&ticket) {
             self.acknowledge_forgetting(ticket, place, error);
         } else {

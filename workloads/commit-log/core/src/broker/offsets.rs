@@ -11,7 +11,7 @@ use quorate_kafka::{
 
 use super::serve::{Serve, once};
 use super::topics::Wanted;
-use super::{Broker, PartitionId};
+use super::{Broker, PartitionId, group_store};
 use crate::clients::{Call, Ticket};
 use crate::cluster::Command;
 use crate::partition::{Partition, Until};
@@ -161,7 +161,7 @@ impl Broker {
 
     /// Begins to serve the groups of a partition when everything can be read that was acknowledged before, and ends it when another
     /// broker leads.
-    pub(super) fn keep_groups(&mut self, id: PartitionId) {
+    pub(super) fn keep_groups(&mut self, id: PartitionId, now: Millis) {
         if self.id(TOPIC, id.index) != Ok(id) {
             return;
         }
@@ -178,19 +178,19 @@ impl Broker {
         if partition_is_settled(self.partitions.get(&id))
             && let Some(served) = served
         {
-            self.load_offsets(id);
+            self.load_offsets(id, now);
             self.loaded.insert(id.index, served);
         }
     }
 
     /// Reads all that is kept in a partition.
-    fn load_offsets(&mut self, id: PartitionId) {
+    fn load_offsets(&mut self, id: PartitionId, now: Millis) {
         let log = self.partitions.get(&id).and_then(|one| one.log().ok());
         let mut next = log.map_or(0, crate::log::Log::start);
         // What cannot be read puts its partition out of use, and the groups with it.
         while let Some(partition) = self.partitions.get_mut(&id)
             && let Ok(bytes) = partition.read(next, PIECE, true)
-            && let Some(end) = self.load(&bytes)
+            && let Some(end) = self.load(&bytes, now)
         {
             next = end;
         }
@@ -217,12 +217,15 @@ impl Broker {
     }
 
     /// Takes notice of these batches. The offset behind them, if there are any.
-    fn load(&mut self, mut bytes: &[u8]) -> Option<Offset> {
+    fn load(&mut self, mut bytes: &[u8], now: Millis) -> Option<Offset> {
         let mut end = None;
         while let Ok(batch) = Batch::first(bytes) {
             for record in batch.records().map_while(Result::ok) {
                 // Others may keep other things there.
-                let _ = self.load_record(&record);
+                let _ = match record.key.and_then(|key| decode(key).ok()) {
+                    Some(group_store::KEY_VERSION) => self.load_group(&record, now),
+                    _ => self.load_record(&record),
+                };
             }
             end = Some(batch.head.last_offset() + 1);
             bytes = &bytes[batch.bytes.len()..];
@@ -461,14 +464,15 @@ pub fn home(group: &str) -> i32 {
     (hash & i32::MAX) % PARTITIONS
 }
 
-fn encode(value: &impl Value) -> Vec<u8> {
+/// Encodes the key or value of a record.
+pub fn encode(value: &impl Value) -> Vec<u8> {
     let mut writer = Writer::default();
     value.write(&mut writer, FORMAT);
     writer.content()
 }
 
-fn decode<T: Value>(bytes: &[u8]) -> Result<T, Malformed> {
-    // Neither has an array.
-    let mut reader = Reader::new(Bytes::copy_from_slice(bytes), 0);
+/// Decodes the key or value of a record.
+pub fn decode<T: Value>(bytes: &[u8]) -> Result<T, Malformed> {
+    let mut reader = Reader::new(Bytes::copy_from_slice(bytes), bytes.len());
     T::read(&mut reader, FORMAT)
 }

@@ -16,6 +16,8 @@ pub struct Member {
     pub client: String,
     /// The request by which it came last.
     pub caller: Option<Ticket>,
+    /// Its host according to the stored group metadata. Used until it joins on this coordinator.
+    pub stored_host: String,
     /// The name of a static member, which keeps its place while it is away.
     pub instance: Option<String>,
     /// The ways to share the work that it knows, the best first.
@@ -29,8 +31,9 @@ pub struct Member {
     /// It waits for its part.
     pub syncs: Option<Call>,
     /// When it is silent for so long, it is gone.
-    session: Millis,
-    gone_at: Millis,
+    pub session: Millis,
+    /// When its session expires.
+    pub gone_at: Millis,
 }
 
 impl Member {
@@ -72,6 +75,20 @@ impl Member {
     pub fn due(&self) -> Option<Millis> {
         let waits = self.joins.is_some() || self.syncs.is_some();
         (!waits).then_some(self.gone_at)
+    }
+
+    /// Whether a join with these protocols changes nothing. A restored member has only the protocol that the group selected.
+    pub fn has_protocols(&self, protocols: &[JoinProtocol]) -> bool {
+        match self.caller {
+            Some(_) => self.protocols == protocols,
+            None => self.protocols.iter().all(|one| protocols.contains(one)),
+        }
+    }
+
+    /// The host it connected from.
+    pub fn host(&self, of_call: impl Fn(Ticket) -> String) -> String {
+        self.caller
+            .map_or_else(|| self.stored_host.clone(), of_call)
     }
 
     /// Whether it knows this way to share the work.

@@ -7,6 +7,7 @@
 //! Each time the group begins anew its generation rises, and who speaks of an older one is refused.
 
 mod member;
+mod metadata;
 mod told;
 
 use std::collections::BTreeMap;
@@ -31,6 +32,16 @@ pub enum Reply {
     Joined(Call, JoinGroupAnswer),
     /// To a member that asks for its part.
     Shared(Call, SyncGroupAnswer),
+}
+
+impl Reply {
+    /// Replaces the response by an error.
+    pub fn failed(self, error: ErrorCode) -> Self {
+        match self {
+            Self::Joined(call, _) => refused(call, error),
+            Self::Shared(call, _) => Self::Shared(call, refusal(error)),
+        }
+    }
 }
 
 /// Answers that are due; there may be more than one, or none.
@@ -67,6 +78,10 @@ pub struct Group {
     members: BTreeMap<String, Member>,
     /// Names that were given to clients who have not come again yet, and until when they may.
     promised: BTreeMap<String, Millis>,
+    /// Whether the offsets topic has a metadata record of this group.
+    is_stored: bool,
+    /// Whether the generation or a member id has changed since that record.
+    is_dirty: bool,
 }
 
 impl Group {
@@ -140,6 +155,7 @@ impl Group {
                         self.leader.clone_from(&name);
                     }
                     self.members.insert(name.clone(), member);
+                    self.is_dirty = true;
                 }
                 Ok(name)
             }
@@ -169,7 +185,7 @@ impl Group {
         now: Millis,
     ) -> Replies {
         let known = self.members.get(&name);
-        let is_unchanged = known.is_some_and(|member| member.protocols == request.protocols);
+        let is_unchanged = known.is_some_and(|member| member.has_protocols(&request.protocols));
         let instance = known.and_then(|member| member.instance.as_ref());
         // Only a leader that comes again wants the work to be shared anew. A static member is back as if nothing had been.
         let is_settled = match self.state {
@@ -230,6 +246,7 @@ impl Group {
         self.members
             .retain(|_, member| member.joins.is_some() || member.instance.is_some());
         self.generation = self.generation.checked_add(1).unwrap_or(1);
+        self.is_dirty = true;
         let Some(first) = self
             .members
             .iter()

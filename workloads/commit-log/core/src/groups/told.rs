@@ -40,7 +40,7 @@ impl Group {
             member: name.clone(),
             instance: member.instance.clone(),
             client: member.client.clone(),
-            host: member.caller.map_or_else(String::new, &host),
+            host: member.host(&host),
             metadata: match is_settled {
                 true => member.metadata(&self.protocol),
                 false => Default::default(),

@@ -107,7 +107,10 @@ fn groups_are_told_of_and_forgotten_for_good() {
     lab.disk.kill();
     let mut lab = lab.again();
     let client = lab.broker.connect();
-    assert_eq!(groups(&mut lab, client), [("b".into(), "Empty".into())]);
+    assert_eq!(
+        groups(&mut lab, client),
+        [("g", "Stable"), ("b", "Empty")].map(|(a, b)| (a.into(), b.into()))
+    );
     assert_eq!(committed(&mut lab, client, "b"), [3]);
 }
 

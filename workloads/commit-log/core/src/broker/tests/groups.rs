@@ -63,6 +63,12 @@ fn members_share_the_work_and_begin_anew_when_one_goes() {
         };
         lab.send(clients[at], 5, &request);
     }
+    assert_eq!(
+        lab.answer::<SyncGroupRequest>(a, 5),
+        None,
+        "the generation is not stored yet"
+    );
+    lab.flush();
     for (client, joined) in clients.iter().zip(&joined) {
         let answer = lab.answer::<SyncGroupRequest>(*client, 5).unwrap();
         assert_eq!(answer.part, joined.member.as_bytes());
@@ -272,4 +278,63 @@ fn what_is_asked_of_groups_again_and_again_is_told_once() {
         ..DescribeGroupsRequest::default()
     };
     assert_eq!(lab.ask(client, 5, &request).groups.len(), 1);
+}
+
+#[test]
+fn a_new_coordinator_continues_the_generation() {
+    let (mut lab, client) = Lab::with_groups();
+    let protocols = ["range", "roundrobin"].map(|name| JoinProtocol {
+        name: name.into(),
+        metadata: Bytes::from_static(b"topics"),
+    });
+    let join = JoinGroupRequest {
+        group: "g".into(),
+        session_timeout_ms: 1000,
+        instance: Some("static".into()),
+        kind: "consumer".into(),
+        protocols: protocols.into(),
+        ..JoinGroupRequest::default()
+    };
+    lab.send(client, 9, &join);
+    lab.wait(100);
+    let first = lab.answer::<JoinGroupRequest>(client, 9).unwrap();
+    let sync = |joined: &JoinGroupAnswer, part: &'static [u8]| SyncGroupRequest {
+        group: "g".into(),
+        generation: joined.generation,
+        member: joined.member.clone(),
+        assignments: vec![Assignment {
+            member: joined.member.clone(),
+            part: Bytes::from_static(part),
+        }],
+        ..SyncGroupRequest::default()
+    };
+    lab.ask(client, 5, &sync(&first, b"assigned"));
+    let restart = |lab: Lab| {
+        lab.disk.crash(&mut fastrand::Rng::with_seed(1));
+        let mut lab = lab.again();
+        let client = lab.broker.connect();
+        (lab, client)
+    };
+
+    let (mut lab, client) = restart(lab);
+    lab.wait(900);
+    assert_eq!(heartbeat(&mut lab, client, &first), ErrorCode::NONE);
+    // The static member restarts: it gets a new id, and its assignment without a rebalance.
+    let second = lab.ask(client, 9, &join);
+    assert_eq!(
+        (second.generation, second.skip_assignment),
+        (first.generation, true)
+    );
+    assert_eq!(lab.ask(client, 5, &sync(&second, b"")).part, "assigned");
+
+    let (mut lab, client) = restart(lab);
+    assert_eq!(
+        heartbeat(&mut lab, client, &first),
+        ErrorCode::UNKNOWN_MEMBER_ID
+    );
+    assert_eq!(heartbeat(&mut lab, client, &second), ErrorCode::NONE);
+    // Its session expires, and a tombstone removes the group.
+    lab.wait(1000);
+    lab.flush();
+    assert!(restart(lab).0.broker.groups.is_empty());
 }

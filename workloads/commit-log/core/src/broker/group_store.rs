@@ -1,0 +1,115 @@
+//! Stores group membership in the offsets topic, so that a new coordinator continues the generation without a rebalance.
+//!
+//! A member learns its assignment only after the record is committed. If the record cannot be committed, the group continues
+//! without it: consumers must keep reading while the offsets topic is below `min.insync.replicas`.
+//!
+//! Brokers that predate these records skip them, because the key does not decode as an offset key.
+
+use quorate_kafka::{ErrorCode, Malformed, Record};
+
+use super::Broker;
+use super::offsets::{TOPIC, decode, encode, home};
+use crate::clients::Ticket;
+use crate::groups::{Group, Replies};
+use crate::partition::Until;
+use crate::{Millis, Offset};
+
+/// How long responses wait for the record. Kafka's `offsets.commit.timeout.ms`.
+const COMMIT_TIMEOUT: Millis = 5000;
+/// The key version that marks group metadata.
+pub const KEY_VERSION: i16 = 2;
+
+quorate_kafka::message! {
+    /// Kafka's `GroupMetadataKey`.
+    struct GroupKey {
+        /// Always [`KEY_VERSION`].
+        version: i16,
+        /// The group id.
+        group: String,
+    }
+}
+
+/// Responses that wait for a group's record.
+pub struct PendingWrite {
+    group: String,
+    replies: Replies,
+    due: Millis,
+}
+
+impl Broker {
+    /// Appends a group's record if it is out of date, and returns the offset after it. After a failure the next tick retries.
+    pub(super) fn store_group(&mut self, name: &str, now: Millis) -> Option<Offset> {
+        let group = self
+            .groups
+            .get(name)
+            .filter(|group| group.needs_storing())?;
+        i16::try_from(name.len()).ok()?;
+        let value = group.metadata(|ticket| self.clients.host(ticket), now);
+        let key = GroupKey {
+            version: KEY_VERSION,
+            group: name.to_owned(),
+        };
+        let record = (encode(&key), value.as_ref().map(encode));
+        let (_, end) = self.append_offsets(home(name), &[record], now).ok()?;
+        self.groups.get_mut(name)?.mark_stored();
+        Some(end)
+    }
+
+    /// Sends the responses caused by request `ticket` once the group's latest record is committed.
+    pub(super) fn reply_when_stored(
+        &mut self,
+        group: String,
+        ticket: Ticket,
+        replies: Replies,
+        now: Millis,
+    ) {
+        if let Some(end) = self.store_group(&group, now)
+            && let Ok((_, partition)) = self.partition(TOPIC, home(&group))
+            && partition.wait(end, Until::Everywhere, ticket, (0, 0))
+        {
+            let due = now + COMMIT_TIMEOUT;
+            self.deadlines.insert((due, ticket));
+            self.group_writes.insert(
+                ticket,
+                PendingWrite {
+                    group,
+                    replies,
+                    due,
+                },
+            );
+            return;
+        }
+        let pending = self
+            .group_writes
+            .values_mut()
+            .filter(|one| one.group == group);
+        match pending.max_by_key(|one| one.due) {
+            Some(pending) => pending.replies.extend(replies),
+            None => self.reply(replies),
+        }
+    }
+
+    /// Releases the responses that wait under `ticket`, if any.
+    pub(super) fn finish_group_write(&mut self, ticket: Ticket, error: ErrorCode) {
+        let Some(PendingWrite { replies, due, .. }) = self.group_writes.remove(&ticket) else {
+            return;
+        };
+        self.deadlines.remove(&(due, ticket));
+        let replies = replies.into_iter().map(|reply| match error {
+            ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT => reply,
+            _ => reply.failed(ErrorCode::NOT_COORDINATOR),
+        });
+        self.reply(replies.collect());
+    }
+
+    /// Applies a group metadata record while the coordinator loads its partition.
+    pub(super) fn load_group(&mut self, record: &Record<'_>, now: Millis) -> Result<(), Malformed> {
+        let key: GroupKey = decode(record.key.unwrap_or_default())?;
+        self.groups.remove(&key.group);
+        if let Some(value) = record.value {
+            self.groups
+                .insert(key.group, Group::restore(decode(value)?, now));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,132 @@
+//! A stable group as a record of the offsets topic: Kafka's `GroupMetadataValue`, version 3.
+
+use bytes::Bytes;
+use quorate_kafka::apis::JoinProtocol;
+
+use super::member::Member;
+use super::{Group, State};
+use crate::Millis;
+use crate::clients::Ticket;
+
+quorate_kafka::message! {
+    /// The value of a group metadata record.
+    struct GroupMetadata {
+        /// The schema version.
+        version: i16 = 3,
+        /// The protocol type, such as `consumer`.
+        protocol_type: String,
+        /// The generation id.
+        generation: i32,
+        /// The selected assignor.
+        protocol: String,
+        /// The member id of the leader.
+        leader: String,
+        /// When the record was written.
+        timestamp: i64,
+        /// All members.
+        members: Vec<MemberMetadata>,
+    }
+
+    /// One member.
+    struct MemberMetadata {
+        /// The member id.
+        id: String,
+        /// `group.instance.id`.
+        instance: Option<String>,
+        /// `client.id`.
+        client: String,
+        /// The host it connected from.
+        host: String,
+        /// The rebalance timeout in milliseconds.
+        rebalance_timeout: i32,
+        /// The session timeout in milliseconds.
+        session_timeout: i32,
+        /// Its metadata for the selected assignor.
+        subscription: Bytes,
+        /// Its assignment.
+        assignment: Bytes,
+    }
+}
+
+impl GroupMetadata {
+    /// Whether all strings fit the record's 16-bit lengths. Flexible requests can carry longer ones.
+    fn is_encodable(&self) -> bool {
+        let of_members = self
+            .members
+            .iter()
+            .flat_map(|one| [&one.id, &one.client].into_iter().chain(&one.instance));
+        let mut strings = of_members.chain([&self.protocol_type, &self.protocol, &self.leader]);
+        strings.all(|text| i16::try_from(text.len()).is_ok())
+    }
+}
+
+impl Group {
+    /// Restores a stable group. Every member starts a new session.
+    pub fn restore(stored: GroupMetadata, now: Millis) -> Self {
+        let members = stored.members.into_iter().map(|one| {
+            let member = Member {
+                client: one.client,
+                stored_host: one.host,
+                instance: one.instance,
+                protocols: vec![JoinProtocol {
+                    name: stored.protocol.clone(),
+                    metadata: one.subscription,
+                }],
+                part: one.assignment,
+                patience: one.rebalance_timeout.into(),
+                session: one.session_timeout.into(),
+                gone_at: now + Millis::from(one.session_timeout),
+                ..Member::default()
+            };
+            (one.id, member)
+        });
+        Self {
+            members: members.collect(),
+            state: State::Stable,
+            generation: stored.generation,
+            kind: stored.protocol_type,
+            protocol: stored.protocol,
+            leader: stored.leader,
+            is_stored: true,
+            ..Self::default()
+        }
+    }
+
+    /// Whether its record is out of date. Nothing is stored during a rebalance.
+    pub fn needs_storing(&self) -> bool {
+        match self.state {
+            State::Empty => self.is_stored,
+            State::Stable => self.is_dirty,
+            State::Joining { .. } | State::Sharing => false,
+        }
+    }
+
+    /// The record to store; `None` is a tombstone.
+    pub fn metadata(&self, host: impl Fn(Ticket) -> String, now: Millis) -> Option<GroupMetadata> {
+        let members = self.members.iter().map(|(id, member)| MemberMetadata {
+            id: id.clone(),
+            instance: member.instance.clone(),
+            client: member.client.clone(),
+            host: member.host(&host),
+            rebalance_timeout: member.patience as i32,
+            session_timeout: member.session as i32,
+            subscription: member.metadata(&self.protocol),
+            assignment: member.part.clone(),
+        });
+        let metadata = GroupMetadata {
+            protocol_type: self.kind.clone(),
+            generation: self.generation,
+            protocol: self.protocol.clone(),
+            leader: self.leader.clone(),
+            timestamp: now,
+            members: members.collect(),
+            ..GroupMetadata::default()
+        };
+        (self.state == State::Stable && metadata.is_encodable()).then_some(metadata)
+    }
+
+    /// Notes that the record of [`Group::metadata`] was appended.
+    pub fn mark_stored(&mut self) {
+        (self.is_stored, self.is_dirty) = (self.state == State::Stable, false);
+    }
+}
