@@ -62,7 +62,7 @@ impl Client {
         names: Option<&[String]>,
         creates: bool,
     ) -> Result<Vec<MetadataTopic>> {
-        let named = |name: &String| MetadataRequestTopic { name: name.clone() };
+        let named = |name: &String| MetadataRequestTopic::named(name);
         let request = MetadataRequest {
             topics: names.map(|names| names.iter().map(named).collect()),
             creates,

@@ -79,7 +79,11 @@ pub fn read(
             min_bytes: 1,
             max_bytes: PIECE,
             topics: topics
-                .map(|(name, partitions)| FetchTopic { name, partitions })
+                .map(|(name, partitions)| FetchTopic {
+                    name,
+                    id: 0,
+                    partitions,
+                })
                 .collect(),
             ..FetchRequest::default()
         };

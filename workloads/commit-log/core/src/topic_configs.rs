@@ -122,7 +122,9 @@ pub fn validate(name: &str, value: &str) -> Result<&'static Config, String> {
     let config = config.ok_or_else(|| format!("unknown topic config {name}"))?;
     let (is_valid, expected) = match &config.valid {
         Valid::Number(range) => (
-            value.parse().is_ok_and(|number: i64| range.contains(&number)),
+            value
+                .parse()
+                .is_ok_and(|number: i64| range.contains(&number)),
             format!("must be a number from {} to {}", range.start(), range.end()),
         ),
         Valid::Ratio => (

@@ -101,6 +101,7 @@ fn a_call_and_its_answer_are_frames() {
         });
         let topic = FetchedTopic {
             name: "t".into(),
+            id: 0,
             partitions: records.into(),
         };
         let fetched = FetchAnswer {

@@ -3,6 +3,7 @@
     pip install kafka-python==3.0.13 && python3 foreign.py > foreign.txt
 """
 import random
+import uuid
 
 import kafka.protocol.admin as admin
 import kafka.protocol.consumer as consumer
@@ -10,9 +11,9 @@ import kafka.protocol.metadata as metadata
 import kafka.protocol.producer as producer
 
 APIS = {
-    "ApiVersions": (0, 4), "Metadata": (0, 9), "Produce": (3, 9), "Fetch": (4, 12), "ListOffsets": (1, 7),
-    "CreateTopics": (2, 6), "DeleteTopics": (1, 5), "InitProducerId": (0, 4), "OffsetForLeaderEpoch": (2, 4),
-    "FindCoordinator": (0, 4), "JoinGroup": (0, 7), "SyncGroup": (0, 5), "Heartbeat": (0, 4), "LeaveGroup": (0, 5),
+    "ApiVersions": (0, 4), "Metadata": (0, 12), "Produce": (3, 9), "Fetch": (4, 15), "ListOffsets": (1, 8),
+    "CreateTopics": (2, 7), "DeleteTopics": (1, 6), "InitProducerId": (0, 4), "OffsetForLeaderEpoch": (2, 4),
+    "FindCoordinator": (0, 4), "JoinGroup": (0, 9), "SyncGroup": (0, 5), "Heartbeat": (0, 4), "LeaveGroup": (0, 5),
     "OffsetCommit": (2, 8), "OffsetFetch": (1, 8),
     "ListGroups": (0, 5), "DescribeGroups": (0, 5), "DeleteGroups": (0, 2), "OffsetDelete": (0, 0),
     "DescribeConfigs": (1, 4), "AlterConfigs": (0, 2), "IncrementalAlterConfigs": (0, 1), "CreatePartitions": (0, 3),
@@ -33,6 +34,8 @@ def value(field, version):
     kind = field.type_str
     if kind.startswith("int"):
         return rng.randrange(1 << int(kind[3:]) - 1)
+    if kind == "uuid":
+        return uuid.UUID(int=rng.getrandbits(128))
     if kind == "bool":
         return rng.random() < 0.5
     text = "".join(rng.choice("abcä") for _ in range(rng.randrange(9)))

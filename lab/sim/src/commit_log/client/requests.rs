@@ -13,7 +13,7 @@ impl Client {
             Question::Leaders => self.call(
                 9,
                 &MetadataRequest {
-                    topics: Some(vec![MetadataRequestTopic { name: TOPIC.into() }]),
+                    topics: Some(vec![MetadataRequestTopic::named(TOPIC)]),
                     ..MetadataRequest::default()
                 },
             ),
@@ -123,6 +123,7 @@ impl Client {
             max_bytes: 700,
             topics: vec![FetchTopic {
                 name: TOPIC.into(),
+                id: 0,
                 partitions: vec![partition],
             }],
             ..FetchRequest::default()

@@ -1,7 +1,7 @@
 //! Fetch: what there is, or what comes within the time that the client gives. Sessions are not granted, so that every request says
 //! all that it wants.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
@@ -45,11 +45,23 @@ impl Serve for FetchRequest {
                 ..FetchAnswer::default()
             });
         }
+        if call.version >= 13 {
+            let topics = broker.seat.state.topics.iter();
+            let names: BTreeMap<_, _> = topics.map(|(name, topic)| (topic.id, name)).collect();
+            for topic in &mut self.topics {
+                topic.name = names
+                    .get(&topic.id)
+                    .map_or_else(String::new, |name| (*name).clone());
+            }
+        }
         // Each costs a read, also if it is the same.
         let asked = self.topics.iter().map(|topic| topic.partitions.len());
         if asked.sum::<usize>() > broker.partitions.len() {
             let mut seen = BTreeSet::new();
-            for FetchTopic { name, partitions } in &mut self.topics {
+            for FetchTopic {
+                name, partitions, ..
+            } in &mut self.topics
+            {
                 partitions.retain(|one| {
                     broker
                         .id(name, one.index)
@@ -119,11 +131,12 @@ impl Broker {
         for topic in &request.topics {
             let partitions = topic.partitions.iter().map(|asked| {
                 let left = most.saturating_sub(totals.bytes);
-                self.read_partition(&topic.name, asked, left, &mut totals)
+                self.read_partition(topic, asked, left, &mut totals)
             });
             answer.topics.push(FetchedTopic {
                 partitions: partitions.collect(),
                 name: topic.name.clone(),
+                id: topic.id,
             });
         }
         (answer, totals)
@@ -131,7 +144,7 @@ impl Broker {
 
     fn read_partition(
         &mut self,
-        topic: &str,
+        topic: &FetchTopic,
         asked: &FetchPartition,
         most: usize,
         totals: &mut Totals,
@@ -143,17 +156,21 @@ impl Broker {
             records: Some(bytes::Bytes::new()),
             ..FetchedPartition::default()
         };
-        let read = self
-            .partition(topic, asked.index)
-            .and_then(|(_, partition)| {
-                partition.check_epoch(asked.leader_epoch)?;
-                found.log_start = partition.log()?.start();
-                // Before a new leader knows it, it reads what it was told itself. That may be less than others were told.
-                found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
-                // No transaction is ever open.
-                found.last_stable = found.high_watermark;
-                partition.fetch(asked.offset, most, at_least_one)
-            });
+        // The topic may have been deleted and created again while the request waited.
+        let current = self.seat.state.topics.get(&topic.name);
+        let partition = match current.is_some_and(|one| one.id == topic.id) || topic.id == 0 {
+            true => self.partition(&topic.name, asked.index),
+            false => Err(ErrorCode::UNKNOWN_TOPIC_ID),
+        };
+        let read = partition.and_then(|(_, partition)| {
+            partition.check_epoch(asked.leader_epoch)?;
+            found.log_start = partition.log()?.start();
+            // Before a new leader knows it, it reads what it was told itself. That may be less than others were told.
+            found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
+            // No transaction is ever open.
+            found.last_stable = found.high_watermark;
+            partition.fetch(asked.offset, most, at_least_one)
+        });
         match read {
             Ok(fetched) => {
                 totals.bytes += fetched.batches.len();

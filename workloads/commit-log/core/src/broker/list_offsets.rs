@@ -76,7 +76,9 @@ impl Broker {
             |found: Option<Found>| found.map_or((-1, -1), |one| (one.timestamp, one.offset));
         let (timestamp, offset) = match asked.timestamp {
             ListOffsetsPartition::LATEST => (-1, partition.high_watermark()?),
-            ListOffsetsPartition::EARLIEST => (-1, partition.log()?.start()),
+            ListOffsetsPartition::EARLIEST | ListOffsetsPartition::EARLIEST_LOCAL => {
+                (-1, partition.log()?.start())
+            }
             ListOffsetsPartition::NEWEST => of_record(partition.find_max_timestamp()?),
             time => of_record(partition.find(time)?),
         };

@@ -1,5 +1,7 @@
 //! Metadata. As in Kafka, a missing topic is created if both the request and the broker's settings allow it.
 
+use std::collections::BTreeSet;
+
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
@@ -42,8 +44,19 @@ impl Broker {
             let all: Vec<_> = self.seat.state.topics.keys().cloned().collect();
             return Some(self.metadata(&all));
         };
-        let names = asked.into_iter().map(|topic| topic.name).collect();
-        let names = once(names, String::clone);
+        let ids: BTreeSet<_> = asked
+            .iter()
+            .map(|topic| topic.id)
+            .filter(|id| *id != 0)
+            .collect();
+        // As in Kafka, a request with any id is answered by ids alone.
+        if !ids.is_empty() {
+            return Some(self.metadata_by_id(ids));
+        }
+        let names = asked
+            .into_iter()
+            .map(|topic| topic.name.unwrap_or_default());
+        let names = once(names.collect(), String::clone);
         let topics = &self.seat.state.topics;
         let missing = names.iter().filter(|name| !topics.contains_key(*name));
         let creates = request.creates && self.settings.auto_create_topics;
@@ -66,6 +79,25 @@ impl Broker {
         };
         self.ask(creations, now, Box::new(then));
         None
+    }
+
+    fn metadata_by_id(&self, mut ids: BTreeSet<u128>) -> MetadataAnswer {
+        let known = self
+            .seat
+            .state
+            .topics
+            .iter()
+            .filter(|(_, topic)| ids.remove(&topic.id));
+        let names: Vec<_> = known.map(|(name, _)| name.clone()).collect();
+        let mut answer = self.metadata(&names);
+        answer
+            .topics
+            .extend(ids.into_iter().map(|id| MetadataTopic {
+                error: ErrorCode::UNKNOWN_TOPIC_ID,
+                id,
+                ..MetadataTopic::default()
+            }));
+        answer
     }
 
     fn metadata(&self, names: &[String]) -> MetadataAnswer {
@@ -108,6 +140,7 @@ impl Broker {
         let partitions = topic.into_iter().flat_map(|topic| &topic.partitions);
         MetadataTopic {
             error,
+            id: topic.map_or(0, |topic| topic.id),
             is_internal: name == offsets::TOPIC,
             partitions: (0..)
                 .zip(partitions)

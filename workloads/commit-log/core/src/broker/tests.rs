@@ -133,7 +133,7 @@ impl Lab {
     fn with_topic() -> (Self, ClientId) {
         let mut lab = Self::new();
         let client = lab.broker.connect();
-        let topics = vec![MetadataRequestTopic { name: "t".into() }];
+        let topics = vec![MetadataRequestTopic::named("t")];
         let request = MetadataRequest {
             topics: Some(topics),
             ..MetadataRequest::default()
@@ -198,6 +198,7 @@ fn fetch(offset: Offset, max_wait_ms: i32) -> FetchRequest {
         max_bytes: 1 << 20,
         topics: vec![FetchTopic {
             name: "t".into(),
+            id: 0,
             partitions: vec![partition],
         }],
         ..FetchRequest::default()
@@ -329,9 +330,7 @@ fn what_comes_to_a_broker_that_was_closed_takes_nothing() {
     let (mut lab, client) = Lab::with_topic();
     lab.ask(client, 9, &produce("a", Stamp::NONE));
     lab.broker.close().unwrap();
-    let topics = vec![MetadataRequestTopic {
-        name: "another".into(),
-    }];
+    let topics = vec![MetadataRequestTopic::named("another")];
     let request = MetadataRequest {
         topics: Some(topics),
         ..MetadataRequest::default()
@@ -377,7 +376,7 @@ fn who_has_heard_of_nothing_does_not_say_that_there_is_nothing() {
     let broker = Broker::open(Arc::new(lab.disk.clone()), Lab::settings(), lab.now).unwrap();
     let mut lab = Lab { broker, ..lab };
     let client = lab.broker.connect();
-    let topics = vec![MetadataRequestTopic { name: "t".into() }];
+    let topics = vec![MetadataRequestTopic::named("t")];
     let request = MetadataRequest {
         topics: Some(topics),
         creates: false,
@@ -417,7 +416,7 @@ fn topics_are_made_and_removed() {
     );
     let request = DeleteTopicsRequest {
         names: vec!["t".into(), "v".into()],
-        timeout_ms: 0,
+        ..DeleteTopicsRequest::default()
     };
     let answer = lab.ask(client, 5, &request);
     assert_eq!(

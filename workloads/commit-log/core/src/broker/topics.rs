@@ -97,12 +97,36 @@ impl Broker {
         Ok(())
     }
 
+    /// Fills in the name and id of a topic to delete, or the error.
+    fn resolve_deletion(&self, DeleteTopic { name, id }: DeleteTopic) -> DeletedTopic {
+        let state = &self.seat.state;
+        let found = match &name {
+            None => state.topic(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
+            Some(name) if id == 0 => state
+                .topics
+                .get_key_value(name)
+                .ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+            Some(_) => Err(ErrorCode::INVALID_REQUEST),
+        };
+        let (name, id, error) = match found {
+            Ok((name, topic)) => (Some(name.clone()), topic.id, ErrorCode::NONE),
+            Err(error) => (name, id, error),
+        };
+        DeletedTopic {
+            name,
+            id,
+            error,
+            message: None,
+        }
+    }
+
     fn created(&self, topic: &NewTopic, outcome: Outcome) -> CreatedTopic {
         let made = self.seat.state.topics.get(&topic.name);
         let made = made.filter(|_| outcome.error == ErrorCode::NONE);
         let replicas = made.and_then(|made| made.partitions.first());
         CreatedTopic {
             name: topic.name.clone(),
+            id: made.map_or(0, |made| made.id),
             error: outcome.error,
             message: outcome.message,
             partitions: made.map_or(-1, |made| made.partitions.len() as i32),
@@ -153,24 +177,25 @@ impl Serve for CreateTopicsRequest {
 
 impl Serve for DeleteTopicsRequest {
     fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<DeleteTopicsAnswer> {
-        let topics = &broker.seat.state.topics;
-        let known = self.names.iter().map(|name| Some(topics.get(name)?.id));
-        let known: Vec<_> = known.collect();
-        let ids = known.iter().flatten();
-        let deletions = ids.map(|id| Command::Delete(Delete { id: *id })).collect();
+        let named = self.names.into_iter().map(|name| DeleteTopic {
+            name: Some(name),
+            id: 0,
+        });
+        let asked = named.chain(self.topics);
+        let topics: Vec<_> = asked.map(|topic| broker.resolve_deletion(topic)).collect();
+        let known = topics.iter().filter(|topic| topic.error == ErrorCode::NONE);
+        let deletions = known
+            .map(|topic| Command::Delete(Delete { id: topic.id }))
+            .collect();
         let call = call.clone();
         let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
             let mut outcomes = outcomes.into_iter().flatten();
-            let topics = self.names.into_iter().zip(known).map(|(name, id)| {
-                let outcome = match id {
-                    Some(_) => outcomes.next().unwrap_or_else(too_late),
-                    None => refusal(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
-                };
-                DeletedTopic {
-                    error: outcome.error,
-                    message: outcome.message,
-                    name,
+            let topics = topics.into_iter().map(|mut topic| {
+                if topic.error == ErrorCode::NONE {
+                    let outcome = outcomes.next().unwrap_or_else(too_late);
+                    (topic.error, topic.message) = (outcome.error, outcome.message);
                 }
+                topic
             });
             let answer = DeleteTopicsAnswer {
                 throttle_ms: 0,

@@ -308,6 +308,7 @@ impl Group {
             kind: Some(self.kind.clone()),
             protocol: Some(self.protocol.clone()),
             leader: self.leader.clone(),
+            skip_assignment: self.state == State::Stable && name == self.leader,
             member: name.to_owned(),
             members: members.collect(),
             ..JoinGroupAnswer::default()

@@ -85,7 +85,7 @@ impl Member {
     /// Makes the topic `t`, and writes these values into it.
     pub(crate) fn write(&self, values: &[&[u8]]) {
         let client = self.client();
-        let topic = MetadataRequestTopic { name: "t".into() };
+        let topic = MetadataRequestTopic::named("t");
         let request = MetadataRequest {
             topics: Some(vec![topic]),
             ..MetadataRequest::default()
@@ -149,6 +149,7 @@ fn fetch(offset: i64) -> FetchRequest {
     };
     let topic = FetchTopic {
         name: "t".into(),
+        id: 0,
         partitions: vec![partition],
     };
     FetchRequest {

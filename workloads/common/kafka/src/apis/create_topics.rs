@@ -7,7 +7,7 @@ use crate::frame::Request;
 
 impl Request for CreateTopicsRequest {
     const KEY: i16 = 19;
-    const VERSIONS: RangeInclusive<i16> = 2..=6;
+    const VERSIONS: RangeInclusive<i16> = 2..=7;
     const FLEXIBLE: i16 = 5;
     type Answer = CreateTopicsAnswer;
 }
@@ -65,6 +65,8 @@ crate::message! {
     struct CreatedTopic {
         /// Its name.
         name: String,
+        /// Its id; 0 if it was not created.
+        id: u128 [7..],
         /// Why it was not made.
         error: ErrorCode,
         /// The same in words.

@@ -10,7 +10,7 @@ use crate::frame::Request;
 
 impl Request for FetchRequest {
     const KEY: i16 = 1;
-    const VERSIONS: RangeInclusive<i16> = 4..=12;
+    const VERSIONS: RangeInclusive<i16> = 4..=15;
     const FLEXIBLE: i16 = 12;
     type Answer = FetchAnswer;
 }
@@ -19,7 +19,7 @@ crate::message! {
     /// Give me what follows.
     struct FetchRequest {
         /// The broker that asks; -1: a client does.
-        replica: i32 = -1,
+        replica: i32 [..=14] = -1,
         /// How long to wait for `min_bytes`.
         max_wait_ms: i32,
         /// As long as there is less, there is no hurry.
@@ -43,7 +43,9 @@ crate::message! {
     /// Places in a topic.
     struct FetchTopic {
         /// Its name.
-        name: String,
+        name: String [..=12],
+        /// The topic id.
+        id: u128 [13..],
         /// Its partitions.
         partitions: Vec<FetchPartition>,
     }
@@ -67,7 +69,9 @@ crate::message! {
     /// Partitions that leave a session.
     struct ForgottenTopic {
         /// Their topic.
-        name: String,
+        name: String [..=12],
+        /// The topic id.
+        id: u128 [13..],
         /// Their numbers.
         partitions: Vec<i32>,
     }
@@ -87,7 +91,9 @@ crate::message! {
     /// What there is of a topic.
     struct FetchedTopic {
         /// Its name.
-        name: String,
+        name: String [..=12],
+        /// The topic id.
+        id: u128 [13..],
         /// Its partitions.
         partitions: Vec<FetchedPartition>,
     }

@@ -9,7 +9,7 @@ use crate::frame::Request;
 
 impl Request for JoinGroupRequest {
     const KEY: i16 = 11;
-    const VERSIONS: RangeInclusive<i16> = 0..=7;
+    const VERSIONS: RangeInclusive<i16> = 0..=9;
     const FLEXIBLE: i16 = 6;
     type Answer = JoinGroupAnswer;
 }
@@ -31,6 +31,8 @@ crate::message! {
         kind: String,
         /// The ways to share the work that it knows, the best first.
         protocols: Vec<JoinProtocol>,
+        /// Why the member joins, for logs.
+        reason: Option<String> [8..],
     }
 
     /// A way to share the work.
@@ -55,6 +57,8 @@ crate::message! {
         protocol: Option<String>,
         /// The member that shares it out.
         leader: String,
+        /// Whether the leader must keep the current assignment (KIP-814).
+        skip_assignment: bool [9..],
         /// The member's own name.
         member: String,
         /// All members; told to the leader alone.

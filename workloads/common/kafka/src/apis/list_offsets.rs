@@ -7,7 +7,7 @@ use crate::frame::Request;
 
 impl Request for ListOffsetsRequest {
     const KEY: i16 = 2;
-    const VERSIONS: RangeInclusive<i16> = 1..=7;
+    const VERSIONS: RangeInclusive<i16> = 1..=8;
     const FLEXIBLE: i16 = 6;
     type Answer = ListOffsetsAnswer;
 }
@@ -19,6 +19,8 @@ impl ListOffsetsPartition {
     pub const EARLIEST: i64 = -2;
     /// The time that stands for the record with the newest one (KIP-734).
     pub const NEWEST: i64 = -3;
+    /// The time that stands for the oldest record on the broker's own disk (KIP-405).
+    pub const EARLIEST_LOCAL: i64 = -4;
 }
 
 crate::message! {

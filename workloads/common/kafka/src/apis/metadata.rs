@@ -10,9 +10,20 @@ const NOT_ASKED: i32 = i32::MIN;
 
 impl Request for MetadataRequest {
     const KEY: i16 = 3;
-    const VERSIONS: RangeInclusive<i16> = 0..=9;
+    const VERSIONS: RangeInclusive<i16> = 0..=12;
     const FLEXIBLE: i16 = 9;
     type Answer = MetadataAnswer;
+}
+
+impl MetadataRequestTopic {
+    /// A topic given by name.
+    #[must_use]
+    pub fn named(name: &str) -> Self {
+        Self {
+            id: 0,
+            name: Some(name.to_owned()),
+        }
+    }
 }
 
 crate::message! {
@@ -23,15 +34,17 @@ crate::message! {
         /// Whether topics that are not there are made.
         creates: bool [4..] = true,
         /// Whether to tell what the client may do to the cluster.
-        with_cluster_rights: bool [8..],
+        with_cluster_rights: bool [8..=10],
         /// Whether to tell what the client may do to each topic.
         with_topic_rights: bool [8..],
     }
 
     /// A topic that is asked for.
     struct MetadataRequestTopic {
-        /// Its name.
-        name: String,
+        /// Its id; 0 if it is named.
+        id: u128 [10..],
+        /// Its name; null or empty if it is given by id.
+        name: Option<String>,
     }
 
     /// That is how it is.
@@ -47,7 +60,7 @@ crate::message! {
         /// The topics.
         topics: Vec<MetadataTopic>,
         /// What the client may do to the cluster, a bit for each right.
-        rights: i32 [8..] = NOT_ASKED,
+        rights: i32 [8..=10] = NOT_ASKED,
     }
 
     /// A broker.
@@ -66,8 +79,10 @@ crate::message! {
     struct MetadataTopic {
         /// Why nothing can be told.
         error: ErrorCode,
-        /// Its name.
+        /// Its name; empty if an unknown id was asked for.
         name: String,
+        /// Its id; 0 if it does not exist.
+        id: u128 [10..],
         /// Whether it is the cluster's own.
         is_internal: bool [1..],
         /// Its partitions.

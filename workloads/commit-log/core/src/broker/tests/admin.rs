@@ -150,10 +150,10 @@ fn groups_begin_anew_with_a_topic_that_is_made_anew() {
     commit(&mut lab, client, "g", 3);
     let delete = DeleteTopicsRequest {
         names: vec!["t".into()],
-        timeout_ms: 0,
+        ..DeleteTopicsRequest::default()
     };
     lab.ask(client, 5, &delete);
-    let topics = vec![MetadataRequestTopic { name: "t".into() }];
+    let topics = vec![MetadataRequestTopic::named("t")];
     let request = MetadataRequest {
         topics: Some(topics),
         ..MetadataRequest::default()

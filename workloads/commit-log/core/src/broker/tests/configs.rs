@@ -165,7 +165,7 @@ fn auto_creation_can_be_switched_off_and_is_reported() {
     let (mut lab, client) = Lab::with_topic();
     lab.broker.settings.auto_create_topics = false;
     let request = MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic { name: "new".into() }]),
+        topics: Some(vec![MetadataRequestTopic::named("new")]),
         ..MetadataRequest::default()
     };
     assert_eq!(

@@ -119,3 +119,37 @@ fn the_max_timestamp_query_ignores_deleted_and_uncommitted_records() {
         assert_eq!(found.map(|one| (one.offset, one.timestamp)), expected);
     }
 }
+
+#[test]
+fn topics_are_described_fetched_and_deleted_by_id() {
+    let (mut lab, client) = Lab::with_topic();
+    lab.ask(client, 9, &produce("a", Stamp::NONE));
+    let id = lab.ask(client, 10, &MetadataRequest::default()).topics[0].id;
+    let metadata = MetadataRequest {
+        topics: Some(vec![MetadataRequestTopic { id, name: None }]),
+        ..MetadataRequest::default()
+    };
+    assert_eq!(lab.ask(client, 12, &metadata).topics[0].name, "t");
+    let mut request = fetch(0, 0);
+    request.topics[0].id = id;
+    for version in 13..=15 {
+        let topic = lab.ask(client, version, &request).topics.remove(0);
+        assert_eq!(topic.id, id);
+        assert_eq!(values(topic.partitions[0].records.as_ref().unwrap()), ["a"]);
+    }
+    let delete = DeleteTopicsRequest {
+        topics: vec![DeleteTopic { name: None, id }],
+        ..DeleteTopicsRequest::default()
+    };
+    let deleted = lab.ask(client, 6, &delete).topics.remove(0);
+    assert_eq!(
+        (deleted.error, deleted.name),
+        (ErrorCode::NONE, Some("t".into()))
+    );
+    let errors = [
+        lab.ask(client, 6, &delete).topics[0].error,
+        lab.ask(client, 12, &metadata).topics[0].error,
+        lab.ask(client, 15, &request).topics[0].partitions[0].error,
+    ];
+    assert_eq!(errors, [ErrorCode::UNKNOWN_TOPIC_ID; 3]);
+}

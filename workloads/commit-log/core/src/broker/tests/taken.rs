@@ -124,7 +124,7 @@ fn what_is_asked_for_again_and_again_is_told_once_and_within_the_room() {
     let (mut lab, client) = Lab::with_topic();
     (0..10).for_each(|_| drop(write(&mut lab, client, at(3))));
     let request = MetadataRequest {
-        topics: Some(vec![MetadataRequestTopic { name: "t".into() }; 50]),
+        topics: Some(vec![MetadataRequestTopic::named("t"); 50]),
         ..MetadataRequest::default()
     };
     assert_eq!(lab.ask(client, 9, &request).topics.len(), 1);
