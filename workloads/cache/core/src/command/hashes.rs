@@ -171,33 +171,24 @@ pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
     if count.is_some_and(|count| count < -MOST_REPEATED) {
         return Err(Refusal::other("value is out of range").into());
     }
-    let found = call.read(&call.key(1), Kind::Hash)?;
+    let key = call.key(1);
+    let found = call.read(&key, Kind::Hash)?;
+    let wanted = count.map_or((1, false), |it| (it.unsigned_abs() as usize, it < 0));
+    let starts = found.map(|place| call.space.sample_fields(&key, place, wanted, call.random));
+    let starts = starts.unwrap_or_default();
     let hash = found.map_or(&b""[..], |place| call.space.entry(place).value());
-    let mut starts: Vec<u32> = fields(hash).map(|field| field.all.start as u32).collect();
-    let field = |start: u32| fields_from(hash, start as usize).next();
-    let Some(count) = count else {
-        match call.random.choice(starts).and_then(field) {
+    let field = |start: &u32| fields_from(hash, *start as usize).next();
+    if count.is_none() {
+        match starts.first().and_then(field) {
             Some(field) => call.reply.bulk(field.name),
             None => call.reply.null(),
         }
         return Ok(());
-    };
-    let told = match usize::try_from(count) {
-        Ok(count) => count.min(starts.len()),
-        Err(_) if starts.is_empty() => 0,
-        Err(_) => count.unsigned_abs() as usize,
-    };
+    }
     let in_pairs = with_values && call.reply.version == Version::Resp3;
     let words = if with_values && !in_pairs { 2 } else { 1 };
-    call.reply.array(words * told);
-    for turn in 0..told {
-        // Where none may be told twice, those that were stand at the beginning.
-        let first = if count < 0 { 0 } else { turn };
-        let chosen = call.random.usize(first..starts.len());
-        starts.swap(first, chosen);
-        let Some(field) = field(starts[first]) else {
-            continue;
-        };
+    call.reply.array(words * starts.len());
+    for field in starts.iter().filter_map(field) {
         if in_pairs {
             call.reply.array(2);
         }
@@ -209,34 +200,30 @@ pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// Fields that are told at once, whatever COUNT says: a small hash is told whole, as Redis does.
-const AT_ONCE: usize = 512;
+/// The minimum number of fields per call, whatever COUNT says: Redis returns a hash of this size whole.
+const MIN_SCAN_FIELDS: usize = 512;
 
-/// A large hash is told in parts by the hashes of its fields, so that what stays is told whatever comes and goes.
+/// HSCAN. A field that exists throughout the scan is returned at least once.
 pub(super) fn hscan(call: &mut Call<'_>) -> Done {
     let scan = Scan::read(call, 2)?;
     let key = call.key(1);
     let found = call.read(&key, Kind::Hash)?;
-    let length = found.map_or(0, |place| call.space.count_fields(&key, place));
-    let hash = found.map_or(&b""[..], |place| call.space.entry(place).value());
-    let parts = (length / scan.count.max(AT_ONCE))
-        .max(1)
-        .next_power_of_two()
-        .min(1 << 30);
-    let start = scan.cursor.number();
-    let end = start.saturating_add((1 << 32) / parts as u64);
-    let is_in = |field: &Field<'_>| {
-        let is_in = parts == 1 && start == 0
-            || (start..end).contains(&(call.space.key(0, field.name).hash >> 32));
-        is_in
-            && scan
-                .pattern
-                .is_none_or(|pattern| glob::matches(pattern, field.name))
+    let wanted = scan.count.max(MIN_SCAN_FIELDS + 1);
+    let from = u32::try_from(scan.cursor.number()).ok();
+    let (starts, next) = match found.zip(from) {
+        Some((place, from)) => call.space.scan_fields(&key, place, from, wanted),
+        None => (Vec::new(), None),
     };
-    let told = fields(hash).filter(is_in);
+    let hash = found.map_or(&b""[..], |place| call.space.entry(place).value());
+    let is_match = |field: &Field<'_>| {
+        scan.pattern
+            .is_none_or(|pattern| glob::matches(pattern, field.name))
+    };
+    let field = |start: &u32| fields_from(hash, *start as usize).next();
+    let told: Vec<_> = starts.iter().filter_map(field).filter(is_match).collect();
     call.reply.array(2);
-    call.reply.text(if end < 1 << 32 { end } else { 0 });
-    call.reply.array(2 * told.clone().count());
+    call.reply.text(next.unwrap_or(0));
+    call.reply.array(2 * told.len());
     for field in told {
         call.reply.bulk(field.name);
         call.reply.bulk(field.value);

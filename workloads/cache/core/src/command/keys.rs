@@ -3,7 +3,8 @@
 use quorate_resp::integer;
 
 use super::{Call, Refusal, Stop, glob};
-use crate::engine::{Cursor, DATABASES};
+use crate::engine::{Config, Cursor, DATABASES, HASH_MAX_ENTRIES, HASH_MAX_VALUE};
+use crate::memory::fields::fields;
 use crate::memory::{Kind, Place};
 
 type Done = Result<(), Stop>;
@@ -269,11 +270,21 @@ pub(super) fn flush(call: &mut Call<'_>) -> Done {
 }
 
 /// How Redis would keep a value, which some clients ask for.
-fn encoding(kind: Kind, value: &[u8]) -> &'static str {
+fn encoding(kind: Kind, value: &[u8], config: &Config) -> &'static str {
+    let exceeds_listpack = || {
+        let (entries, bytes) = (
+            config.number(HASH_MAX_ENTRIES),
+            config.number(HASH_MAX_VALUE),
+        );
+        (1..).zip(fields(value)).any(|(count, field)| {
+            count > entries || field.name.len().max(field.value.len()) as i64 > bytes
+        })
+    };
     match kind {
         Kind::String if integer(value).is_some() => "int",
         Kind::String if value.len() <= 44 => "embstr",
         Kind::String => "raw",
+        Kind::Hash if exceeds_listpack() => "hashtable",
         Kind::Hash => "listpack",
     }
 }
@@ -309,7 +320,7 @@ pub(super) fn object(call: &mut Call<'_>) -> Done {
     let entry = call.space.entry(place);
     if call.says(1, "encoding") {
         call.reply
-            .bulk(encoding(entry.kind(), entry.value()).as_bytes());
+            .bulk(encoding(entry.kind(), entry.value(), call.config).as_bytes());
     } else if call.says(1, "refcount") {
         call.reply.integer(1);
     } else if call.says(1, "freq") {

@@ -3,7 +3,7 @@
 use quorate_resp::Reply;
 
 use super::{Call, Command, Flags, Keys, Refusal, Stop, all, find, glob};
-use crate::engine::MAX_CLIENTS;
+use crate::engine::{ConfigError, MAX_CLIENTS};
 use crate::eviction::Eviction;
 
 type Done = Result<(), Stop>;
@@ -164,10 +164,16 @@ fn set_config(call: &mut Call<'_>) -> Done {
             }
             "maxmemory-policy" => {
                 let names = Eviction::ALL.map(|(_, name)| name).join(", ");
-                let eviction = value.parse::<Eviction>();
-                call.space.set_eviction(
-                    eviction.map_err(|()| fault(&format!("argument must be one of: {names}")))?,
-                );
+                let eviction = match &value.to_ascii_lowercase()[..] {
+                    "allkeys-lru" => Ok(Eviction::Lru),
+                    "allkeys-lfu" => Ok(Eviction::Lfu),
+                    name => name.parse(),
+                };
+                call.space.set_eviction(eviction.map_err(|()| {
+                    fault(&format!(
+                        "argument must be one of: {names}, allkeys-lru, allkeys-lfu"
+                    ))
+                })?);
             }
             "hot-key-requests" if value.parse::<u32>().is_err() => {
                 return Err(fault("argument must be a number of requests a second").into());
@@ -175,13 +181,16 @@ fn set_config(call: &mut Call<'_>) -> Done {
             MAX_CLIENTS => {
                 return Err(fault("can't set immutable config: limits.maxClients says it").into());
             }
-            known if call.config.set(known, &value) => call.slow.heed(call.config),
-            _ => {
-                return Err(Refusal::other(format!(
-                    "Unknown option or number of arguments for CONFIG SET - '{name}'"
-                ))
-                .into());
-            }
+            other => match call.config.try_set(other, &value) {
+                Ok(()) => call.slow.heed(call.config),
+                Err(ConfigError::Invalid(reason)) => return Err(fault(&reason).into()),
+                Err(ConfigError::Unknown) => {
+                    return Err(Refusal::other(format!(
+                        "Unknown option or number of arguments for CONFIG SET - '{name}'"
+                    ))
+                    .into());
+                }
+            },
         }
     }
     call.reply.ok();

@@ -1,39 +1,71 @@
-//! What CONFIG tells and takes.
+//! The parameters of CONFIG GET and CONFIG SET. A value is either applied or refused.
 
 /// A key that is asked for so often in a second counts as a hot one.
 pub(super) const HOT_KEY_REQUESTS: &str = "hot-key-requests";
 /// So many clients may be connected: whoever has the connections says so, and no client.
 pub(crate) const MAX_CLIENTS: &str = "maxclients";
 
-/// Parameters that clients and test suites ask for or set, with what they are at first. Those that Redis has for its own
-/// encodings and files are kept and change nothing here.
-const PARAMETERS: [(&str, &str); 26] = [
-    ("appendonly", "no"),
-    ("databases", "16"),
-    ("hash-max-listpack-entries", "512"),
-    ("hash-max-listpack-value", "64"),
-    ("hash-max-ziplist-entries", "512"),
-    ("hash-max-ziplist-value", "64"),
-    (HOT_KEY_REQUESTS, "1000"),
-    ("hz", "10"),
-    ("latency-tracking", "no"),
-    ("lazyfree-lazy-expire", "no"),
-    ("lazyfree-lazy-server-del", "no"),
-    ("lazyfree-lazy-user-del", "no"),
-    ("lazyfree-lazy-user-flush", "no"),
-    ("list-max-listpack-size", "-2"),
-    ("lua-time-limit", "5000"),
-    (MAX_CLIENTS, "10000"),
-    ("maxmemory-samples", "5"),
-    ("notify-keyspace-events", ""),
-    ("proto-max-bulk-len", "536870912"),
-    ("save", ""),
-    ("set-max-intset-entries", "512"),
-    ("slowlog-log-slower-than", "10000"),
-    ("slowlog-max-len", "128"),
-    ("timeout", "0"),
-    ("zset-max-listpack-entries", "128"),
-    ("zset-max-listpack-value", "64"),
+/// Seconds after which an idle client is disconnected; 0 for never.
+pub(super) const TIMEOUT: &str = "timeout";
+/// A hash with more fields has the `OBJECT ENCODING` `hashtable`.
+pub(crate) const HASH_MAX_ENTRIES: &str = "hash-max-listpack-entries";
+/// So has a hash with a longer field or value.
+pub(crate) const HASH_MAX_VALUE: &str = "hash-max-listpack-value";
+
+/// The values that CONFIG SET accepts for a parameter.
+#[derive(Clone, Copy, Debug)]
+enum Accepts {
+    /// An integer in this inclusive range.
+    Integer(i64, i64),
+    /// Only the default: the parameter belongs to a Redis feature that this cache does not have.
+    Default,
+}
+
+const NATURAL: Accepts = Accepts::Integer(0, i64::MAX);
+
+/// Why CONFIG SET refuses a parameter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ConfigError {
+    Unknown,
+    Invalid(String),
+}
+
+/// Name, default and accepted values.
+const PARAMETERS: [(&str, &str, Accepts); 26] = [
+    ("appendonly", "no", Accepts::Default),
+    ("databases", "16", Accepts::Default),
+    (HASH_MAX_ENTRIES, "512", NATURAL),
+    (HASH_MAX_VALUE, "64", NATURAL),
+    ("hash-max-ziplist-entries", "512", NATURAL),
+    ("hash-max-ziplist-value", "64", NATURAL),
+    (
+        HOT_KEY_REQUESTS,
+        "1000",
+        Accepts::Integer(0, u32::MAX as i64),
+    ),
+    ("hz", "10", Accepts::Default),
+    ("latency-tracking", "no", Accepts::Default),
+    ("lazyfree-lazy-expire", "no", Accepts::Default),
+    ("lazyfree-lazy-server-del", "no", Accepts::Default),
+    ("lazyfree-lazy-user-del", "no", Accepts::Default),
+    ("lazyfree-lazy-user-flush", "no", Accepts::Default),
+    ("list-max-listpack-size", "-2", Accepts::Default),
+    ("lua-time-limit", "5000", Accepts::Default),
+    (MAX_CLIENTS, "10000", Accepts::Default),
+    ("maxmemory-samples", "5", Accepts::Default),
+    ("notify-keyspace-events", "", Accepts::Default),
+    ("proto-max-bulk-len", "536870912", Accepts::Default),
+    ("save", "", Accepts::Default),
+    ("set-max-intset-entries", "512", Accepts::Default),
+    (
+        "slowlog-log-slower-than",
+        "10000",
+        Accepts::Integer(-1, i64::MAX),
+    ),
+    ("slowlog-max-len", "128", NATURAL),
+    (TIMEOUT, "0", Accepts::Integer(0, i32::MAX as i64)),
+    ("zset-max-listpack-entries", "128", Accepts::Default),
+    ("zset-max-listpack-value", "64", Accepts::Default),
 ];
 
 /// The parameters as they are.
@@ -44,7 +76,7 @@ impl Default for Config {
     fn default() -> Self {
         let own = PARAMETERS
             .iter()
-            .map(|(name, value)| (*name, (*value).to_owned()));
+            .map(|(name, value, _)| (*name, (*value).to_owned()));
         Self(own.collect())
     }
 }
@@ -60,12 +92,69 @@ impl Config {
         found.and_then(|(_, value)| value.parse().ok()).unwrap_or(0)
     }
 
-    /// Sets a parameter; false if there is none of this name.
-    pub fn set(&mut self, name: &str, value: &str) -> bool {
-        let found = self
-            .0
-            .iter_mut()
-            .find(|(known, _)| known.eq_ignore_ascii_case(name));
-        found.map(|(_, own)| value.clone_into(own)).is_some()
+    /// Sets a parameter without validating the value. `ziplist` in a name is Redis' old word for `listpack`.
+    pub fn set(&mut self, name: &str, value: &str) {
+        let canonical = |name: &str| name.replace("ziplist", "listpack");
+        for (known, own) in &mut self.0 {
+            if canonical(known) == canonical(name) {
+                value.clone_into(own);
+            }
+        }
+    }
+
+    /// Sets a parameter, named in lower case, on behalf of a client.
+    pub fn try_set(&mut self, name: &str, value: &str) -> Result<(), ConfigError> {
+        let found = PARAMETERS.iter().find(|(known, ..)| *known == name);
+        let (_, default, accepts) = found.ok_or(ConfigError::Unknown)?;
+        let reason = match (*accepts, value.parse::<i64>()) {
+            (Accepts::Default, _) if value.eq_ignore_ascii_case(default) => return Ok(()),
+            (Accepts::Default, _) => format!("this cache supports only the value '{default}'"),
+            (Accepts::Integer(min, max), Ok(number)) if (min..=max).contains(&number) => {
+                self.set(name, &number.to_string());
+                return Ok(());
+            }
+            (Accepts::Integer(min, max), Ok(_)) => {
+                format!("argument must be between {min} and {max} inclusive")
+            }
+            (Accepts::Integer(..), Err(_)) => "argument couldn't be parsed into an integer".into(),
+        };
+        Err(ConfigError::Invalid(reason))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Settings;
+    use super::super::tests::Client;
+
+    #[test]
+    fn config_set_applies_a_value_or_refuses_it() {
+        let mut client = Client::new(Settings::default());
+        for setting in [
+            "timeout banana",
+            "timeout -1",
+            "appendonly yes",
+            "notify-keyspace-events Ex",
+            "slowlog-max-len many",
+            "maxmemory-policy noeviction",
+        ] {
+            let reply = client.ask(&format!("config set {setting}"));
+            assert!(reply.starts_with("-ERR CONFIG SET failed"), "{reply}");
+        }
+        assert_eq!(client.engine.idle_timeout(), None);
+        client.check(&[
+            ("config set appendonly no", "+OK"),
+            ("config set timeout 2", "+OK"),
+            ("config set maxmemory-policy allkeys-lru", "+OK"),
+            (
+                "config get maxmemory-policy",
+                "*2 $16 maxmemory-policy $3 lru",
+            ),
+            ("hset h a 1 b 22", ":2"),
+            ("object encoding h", "$8 listpack"),
+            ("config set hash-max-ziplist-entries 1", "+OK"),
+            ("object encoding h", "$9 hashtable"),
+        ]);
+        assert_eq!(client.engine.idle_timeout(), Some(2000));
     }
 }

@@ -8,9 +8,7 @@ use super::{Cursor, Engine};
 use crate::change::Journal;
 use crate::slot::{SLOTS, Slots};
 
-/// Entries of a frame.
-const FRAME: usize = 64;
-/// None follows where they take so many bytes: all large values may be in one slot.
+/// A frame holds one table segment, and ends early at this size: all large values may be in one slot.
 const FRAME_BYTES: usize = 256 << 10;
 
 /// How far a copy is.
@@ -53,7 +51,7 @@ impl Engine {
                 cursor = Cursor::at(cursor.slot + 1);
                 continue;
             }
-            let (places, next) = self.space.light_part(cursor, FRAME, FRAME_BYTES);
+            let (places, next) = self.space.segment_within(cursor, FRAME_BYTES);
             places
                 .iter()
                 .for_each(|place| journal.put(self.space.entry(*place)));

@@ -3,13 +3,13 @@
 //! What is known is made when it is first asked for, and forgotten whenever somebody else changes the hash: it is never part
 //! of what a copy has to hold.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
-
-use hashbrown::HashTable;
 
 use super::Key;
 use super::index::Hashing;
 use super::space::{Space, Unkept};
+use super::table::Table;
 use crate::memory::fields::{Field, deleted, fields, fields_from, find, write_name, write_value};
 use crate::memory::{Kind, Layout, Place};
 
@@ -21,18 +21,18 @@ const SMALL: usize = 4096;
 pub(super) struct Known {
     /// The key's identity.
     hash: u64,
-    starts: HashTable<u32>,
+    starts: Table<u32>,
     /// Bytes of fields that are deleted.
     dead: usize,
 }
 
 impl Known {
     fn new(hash: u64, value: &[u8], hashing: &Hashing) -> Self {
-        let mut starts = HashTable::with_capacity(fields(value).count());
+        let mut starts = Table::default();
         let mut live = 0;
         for field in fields(value) {
             live += field.all.len();
-            starts.insert_unique(hashing.hash(field.name), field.all.start as u32, |start| {
+            starts.insert(hashing.hash(field.name), field.all.start as u32, |start| {
                 hash_at(value, *start, hashing)
             });
         }
@@ -46,7 +46,7 @@ impl Known {
     fn find<'a>(&self, value: &'a [u8], name: &[u8], hashing: &Hashing) -> Option<Field<'a>> {
         let at = |start: &u32| fields_from(value, *start as usize).next();
         let is_it = |start: &u32| at(start).is_some_and(|field| field.name == name);
-        at(self.starts.find(hashing.hash(name), is_it)?)
+        at(&self.starts.find(hashing.hash(name), is_it)?)
     }
 }
 
@@ -78,16 +78,16 @@ impl LargeHashes {
         let hash = key.identity();
         let at = self.known.iter().position(|known| known.hash == hash)?;
         let known = self.known.remove(at);
-        self.bytes -= known.starts.allocation_size();
+        self.bytes -= known.starts.bytes();
         Some(known)
     }
 
     /// The one that was not asked for the longest goes.
     fn keep(&mut self, known: Known) {
         if self.known.len() == HASHES {
-            self.bytes -= self.known.remove(0).starts.allocation_size();
+            self.bytes -= self.known.remove(0).starts.bytes();
         }
-        self.bytes += known.starts.allocation_size();
+        self.bytes += known.starts.bytes();
         self.known.push(known);
     }
 
@@ -128,6 +128,66 @@ impl Space {
         let count = known.starts.len();
         self.large.keep(known);
         count
+    }
+
+    /// The offsets of at least `wanted` fields from position `from` on, unless the hash ends first, and where to continue. A
+    /// small hash is returned whole, as in Redis.
+    pub fn scan_fields(
+        &mut self,
+        key: &Key<'_>,
+        place: Place,
+        from: u32,
+        wanted: usize,
+    ) -> (Vec<u32>, Option<u32>) {
+        if self.pages.entry(place).value().len() <= SMALL {
+            return (self.field_offsets(place), None);
+        }
+        let known = self.know(key, place);
+        let value = self.pages.entry(place).value();
+        let hasher = |start: &u32| hash_at(value, *start, &self.index.hashing);
+        let (mut starts, mut next) = (Vec::new(), Some(from));
+        while let Some(from) = next.filter(|_| starts.len() < wanted) {
+            next = known.starts.scan(from, hasher, &mut starts);
+        }
+        self.large.keep(known);
+        starts.sort_unstable();
+        (starts, next)
+    }
+
+    /// The offsets of `count` random fields, or of all fields if there are fewer and none may repeat.
+    pub fn sample_fields(
+        &mut self,
+        key: &Key<'_>,
+        place: Place,
+        (count, may_repeat): (usize, bool),
+        random: &mut fastrand::Rng,
+    ) -> Vec<u32> {
+        let is_small = self.pages.entry(place).value().len() <= SMALL;
+        // Drawing distinct fields one by one is only fast while few draws collide.
+        if is_small || count > self.count_fields(key, place) / 4 {
+            let mut starts = self.field_offsets(place);
+            if may_repeat {
+                return (0..count)
+                    .filter_map(|_| random.choice(&starts).copied())
+                    .collect();
+            }
+            random.shuffle(&mut starts);
+            starts.truncate(count);
+            return starts;
+        }
+        let known = self.know(key, place);
+        let mut seen = BTreeSet::new();
+        let starts = std::iter::from_fn(|| known.starts.random(random))
+            .filter(|start| may_repeat || seen.insert(*start))
+            .take(count)
+            .collect();
+        self.large.keep(known);
+        starts
+    }
+
+    fn field_offsets(&self, place: Place) -> Vec<u32> {
+        let all = fields(self.pages.entry(place).value());
+        all.map(|field| field.all.start as u32).collect()
     }
 
     /// Sets a field. Whether it is new, and where the hash lies then.
@@ -188,7 +248,7 @@ impl Space {
                 let (hashing, hash) = (&self.index.hashing, self.pages.entry(place).value());
                 known
                     .starts
-                    .insert_unique(hashing.hash(name), length as u32, |start| {
+                    .insert(hashing.hash(name), length as u32, |start| {
                         hash_at(hash, *start, hashing)
                     });
                 place
@@ -231,13 +291,9 @@ impl Space {
         all: &Range<usize>,
     ) -> Result<Place, Unkept> {
         let value = self.pages.entry(place).value();
-        let hash = hash_at(value, all.start as u32, &self.index.hashing);
-        if let Ok(found) = known
-            .starts
-            .find_entry(hash, |start| *start as usize == all.start)
-        {
-            found.remove();
-        }
+        let hasher = |start: &u32| hash_at(value, *start, &self.index.hashing);
+        let start = all.start as u32;
+        known.starts.remove(hasher(&start), start, hasher);
         known.dead += all.len();
         let mark = deleted(value[all.start]);
         self.splice(key, place, all.start..all.start + 1, &[mark])

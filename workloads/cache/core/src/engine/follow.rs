@@ -90,7 +90,12 @@ impl Space {
     pub fn drop_slots(&mut self, slots: &Slots) {
         self.journal.drop_slots(slots);
         let was_on = self.journal.pause();
-        slots.iter().for_each(|slot| self.clear_slot(0, slot));
+        if self.has_keys_outside(slots) {
+            slots.iter().for_each(|slot| self.clear_slot(0, slot));
+        } else if self.len(0) > 0 {
+            // Frees whole pages instead of visiting each key.
+            self.clear(0);
+        }
         self.journal.resume(was_on);
     }
 }

@@ -1,11 +1,11 @@
-//! Which keys there are: a table per slot, so that a slot can be counted, copied and dropped, and no table is large.
+//! The key index: one table per slot, so that a slot can be counted, copied and dropped.
 
 use std::hash::Hasher;
 
 use foldhash::SharedSeed;
 use foldhash::fast::FoldHasher;
-use hashbrown::HashTable;
 
+use super::table::Table;
 use crate::memory::{Pages, Place};
 use crate::slot::{self, SLOTS};
 
@@ -44,6 +44,8 @@ impl Hashing {
     }
 
     pub fn hash(&self, name: &[u8]) -> u64 {
+        #[cfg(test)]
+        super::cost::HASHES.with(|count| count.set(count.get() + 1));
         let mut hasher = FoldHasher::with_seed(0, &self.seed);
         hasher.write(name);
         hasher.finish()
@@ -68,7 +70,7 @@ impl Hashing {
 #[derive(Debug, Default)]
 struct Database {
     /// None at all while the database was never written to.
-    slots: Vec<HashTable<Place>>,
+    slots: Vec<Table<Place>>,
     keys: usize,
 }
 
@@ -100,31 +102,28 @@ impl Index {
     }
 
     /// The table of a slot; none if nothing was ever written to the database.
-    pub fn table(&self, database: u8, slot: u16) -> Option<&HashTable<Place>> {
+    pub fn table(&self, database: u8, slot: u16) -> Option<&Table<Place>> {
         self.databases[usize::from(database)]
             .slots
             .get(usize::from(slot))
     }
 
-    /// All tables that hold anything.
-    pub fn tables(&self) -> impl Iterator<Item = &HashTable<Place>> {
-        self.databases
-            .iter()
-            .flat_map(|database| &database.slots)
-            .filter(|table| !table.is_empty())
+    /// Every entry of every database.
+    pub fn places(&self) -> impl Iterator<Item = Place> {
+        let tables = self.databases.iter().flat_map(|database| &database.slots);
+        tables.flat_map(Table::iter)
     }
 
     #[inline]
     pub fn find(&self, pages: &Pages, key: &Key<'_>) -> Option<Place> {
         let table = self.table(key.database, key.slot)?;
-        let found = table.find(key.hash, |place| pages.entry(*place).key() == key.name);
-        found.copied()
+        table.find(key.hash, |place| pages.entry(*place).key() == key.name)
     }
 
     /// Where a key probably lies, if it is there: its name is not compared.
     pub fn likely(&self, key: &Key<'_>) -> Option<Place> {
         let table = self.table(key.database, key.slot)?;
-        table.find(key.hash, |_| true).copied()
+        table.find(key.hash, |_| true)
     }
 
     /// Adds a key that is not there.
@@ -133,49 +132,34 @@ impl Index {
         if database.slots.is_empty() {
             database
                 .slots
-                .resize_with(usize::from(SLOTS), HashTable::new);
-            self.bytes += usize::from(SLOTS) * size_of::<HashTable<Place>>();
+                .resize_with(usize::from(SLOTS), Table::default);
+            self.bytes += usize::from(SLOTS) * size_of::<Table<Place>>();
         }
         database.keys += 1;
         let table = &mut database.slots[usize::from(key.slot)];
-        let hashing = &self.hashing;
-        let hash = |place: &Place| hashing.hash(pages.entry(*place).key());
-        if table.len() == table.capacity() {
-            let before = table.allocation_size();
-            table.reserve(1, hash);
-            self.bytes += table.allocation_size() - before;
-        }
-        table.insert_unique(key.hash, place, hash);
+        let hash = |place: &Place| self.hashing.hash(pages.entry(*place).key());
+        let before = table.bytes();
+        table.insert(key.hash, place, hash);
+        self.bytes = self.bytes + table.bytes() - before;
     }
 
-    /// Takes a key out. A table that became much too large is made smaller.
+    /// Removes a key.
     pub fn remove(&mut self, pages: &Pages, key: &Key<'_>, place: Place) {
         let database = &mut self.databases[usize::from(key.database)];
         let Some(table) = database.slots.get_mut(usize::from(key.slot)) else {
             return;
         };
-        if let Ok(found) = table.find_entry(key.hash, |known| *known == place) {
-            found.remove();
-            database.keys -= 1;
-        }
-        if table.len() < table.capacity() / 8 {
-            let before = table.allocation_size();
-            let hashing = &self.hashing;
-            table.shrink_to(table.len() * 2, |place| {
-                hashing.hash(pages.entry(*place).key())
-            });
-            self.bytes -= before - table.allocation_size();
-        }
+        let hash = |place: &Place| self.hashing.hash(pages.entry(*place).key());
+        let before = table.bytes();
+        database.keys -= usize::from(table.remove(key.hash, place, hash));
+        self.bytes = self.bytes + table.bytes() - before;
     }
 
     /// A key's entry lies elsewhere now.
     pub fn moved(&mut self, key: &Key<'_>, from: Place, to: Place) {
         let database = &mut self.databases[usize::from(key.database)];
-        let table = database.slots.get_mut(usize::from(key.slot));
-        if let Some(found) =
-            table.and_then(|table| table.find_mut(key.hash, |place| *place == from))
-        {
-            *found = to;
+        if let Some(table) = database.slots.get_mut(usize::from(key.slot)) {
+            table.replace(key.hash, from, to);
         }
     }
 }

@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod bounds;
 mod config;
+#[cfg(test)]
+mod cost;
 mod dump;
 mod fields;
 mod follow;
@@ -18,6 +20,7 @@ mod route;
 mod scout;
 mod slow;
 mod space;
+mod table;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transaction;
@@ -38,7 +41,7 @@ use crate::session::Replies;
 use crate::slot::Slots;
 use crate::{Millis, Session};
 
-pub(crate) use config::{Config, MAX_CLIENTS};
+pub(crate) use config::{Config, ConfigError, HASH_MAX_ENTRIES, HASH_MAX_VALUE, MAX_CLIENTS};
 pub use dump::Dump;
 pub(crate) use heat::Heat;
 pub use heat::HotKey;
@@ -415,10 +418,11 @@ impl Engine {
 
     /// Some keys of a slot.
     pub fn keys_in_slot(&self, slot: u16, at_most: usize) -> Vec<Vec<u8>> {
-        let places = self.space.index.table(0, slot).into_iter().flatten();
-        places
+        let table = self.space.index.table(0, slot).into_iter();
+        table
+            .flat_map(table::Table::iter)
             .take(at_most)
-            .map(|place| self.space.entry(*place).key().to_vec())
+            .map(|place| self.space.entry(place).key().to_vec())
             .collect()
     }
 
@@ -439,6 +443,12 @@ impl Engine {
     /// So many clients may be connected: CONFIG tells it.
     pub fn admits(&mut self, clients: usize) {
         self.config.set(MAX_CLIENTS, &clients.to_string());
+    }
+
+    /// How long a client may be idle before it is disconnected: CONFIG's `timeout`.
+    pub fn idle_timeout(&self) -> Option<Millis> {
+        let seconds = self.config.number(config::TIMEOUT).unsigned_abs();
+        (seconds > 0).then_some(seconds * 1000)
     }
 
     /// No value grows beyond `value` bytes. A reply that is longer than `reply` is not made: [`Outcome::Overflow`].

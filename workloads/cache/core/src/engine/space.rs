@@ -10,6 +10,7 @@ use super::fields::LargeHashes;
 use super::index::{DATABASES, Hashing, Index, Key};
 use super::lease::Leases;
 use super::room::Budget;
+use super::table::Table;
 use super::versions::Versions;
 use super::wheel::Wheel;
 use super::{Settings, Statistics};
@@ -444,9 +445,9 @@ impl Space {
         }
         self.eviction = eviction;
         let mut policy = eviction.policy();
-        for place in self.index.tables().flatten() {
-            let hash = self.index.hashing.hash(self.pages.entry(*place).key());
-            policy.insert(&mut self.pages, *place, hash);
+        for place in self.index.places() {
+            let hash = self.index.hashing.hash(self.pages.entry(place).key());
+            policy.insert(&mut self.pages, place, hash);
         }
         self.policy = policy;
     }
@@ -457,8 +458,7 @@ impl Space {
             .index
             .table(database, slot)
             .into_iter()
-            .flatten()
-            .copied()
+            .flat_map(Table::iter)
             .collect();
         for place in places {
             self.delete(place);
@@ -467,11 +467,16 @@ impl Space {
 
     /// Deletes everything in these slots of database 0, and all at once where nothing else is there.
     pub fn clear_slots(&mut self, slots: &Slots) {
-        let tables = slots.iter().filter_map(|slot| self.index.table(0, slot));
-        match tables.map(|table| table.len()).sum::<usize>() == self.len(0) {
-            true => self.clear(0),
-            false => self.drop_slots(slots),
+        match self.has_keys_outside(slots) {
+            false => self.clear(0),
+            true => self.drop_slots(slots),
         }
+    }
+
+    /// Whether database 0 has keys in other slots than these.
+    pub(super) fn has_keys_outside(&self, slots: &Slots) -> bool {
+        let tables = slots.iter().filter_map(|slot| self.index.table(0, slot));
+        tables.map(Table::len).sum::<usize>() < self.len(0)
     }
 
     /// Deletes everything in a database.
@@ -483,8 +488,8 @@ impl Space {
         let others = (0..DATABASES).filter(|other| *other != database);
         if others.map(|other| self.len(other)).sum::<usize>() == 0 {
             if self.versions.size() > 0 {
-                for place in self.index.tables().flatten() {
-                    let key = self.pages.entry(*place).key();
+                for place in self.index.places() {
+                    let key = self.pages.entry(place).key();
                     let key = self.index.hashing.key(database, key);
                     self.versions.changed(key.identity());
                 }

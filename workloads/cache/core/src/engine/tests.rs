@@ -412,9 +412,8 @@ fn memory_stays_within_the_budget_whatever_comes() {
             let space = &client.engine.space;
             let held: usize = space
                 .index
-                .tables()
-                .flatten()
-                .map(|place| space.entry(*place).size())
+                .places()
+                .map(|place| space.entry(place).size())
                 .sum();
             assert!(
                 held > memory as usize / 4,

@@ -1,7 +1,8 @@
-//! Walking over all keys while they change: slot by slot, and a large slot in parts by the hashes of its keys. What is there
-//! from the beginning to the end is met once, whatever comes and goes.
+//! Scans keys while they change: slot by slot, and a large slot segment by segment. A key that exists from the start to the end
+//! of a scan is returned exactly once.
 
 use super::space::Space;
+use super::table::position;
 use crate::memory::Place;
 use crate::slot::SLOTS;
 
@@ -9,7 +10,7 @@ use crate::slot::SLOTS;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cursor {
     pub slot: u16,
-    /// The first hash of its keys that was not looked at, of 2^32.
+    /// The first position in the slot's table that has not been scanned.
     from: u32,
 }
 
@@ -34,50 +35,26 @@ impl Cursor {
 }
 
 impl Space {
-    /// The places of a slot from the cursor on, about `wanted` of them, and where to go on in this slot, if it has more.
-    pub fn part(
-        &self,
-        database: u8,
-        cursor: Cursor,
-        wanted: usize,
-    ) -> (Vec<Place>, Option<Cursor>) {
-        let Some(table) = self.index.table(database, cursor.slot) else {
-            return (Vec::new(), None);
-        };
-        let wanted = wanted.max(64);
-        if cursor.from == 0 && table.len() <= wanted.saturating_mul(2) {
-            return (table.iter().copied().collect(), None);
-        }
-        let parts = (table.len() / wanted)
-            .max(1)
-            .next_power_of_two()
-            .min(1 << 30);
-        let start = u64::from(cursor.from);
-        let end = start + (1 << 32) / parts as u64;
-        let is_in = |place: &&Place| {
-            let hash = self.index.hashing.hash(self.entry(**place).key()) >> 32;
-            (start..end).contains(&hash)
-        };
-        let places = table.iter().filter(is_in).copied().collect();
-        let next = u32::try_from(end)
-            .ok()
-            .map(|from| Cursor { from, ..cursor });
-        (places, next)
+    fn hash_of(&self, place: Place) -> u64 {
+        self.index.hashing.hash(self.entry(place).key())
     }
 
-    /// The same, but none follows where the entries take so many bytes.
-    pub fn light_part(
-        &self,
-        cursor: Cursor,
-        wanted: usize,
-        bytes: usize,
-    ) -> (Vec<Place>, Option<Cursor>) {
-        let (mut places, next) = self.part(0, cursor, wanted);
+    /// Appends one segment of the cursor's slot. Returns where to continue in that slot, if it has more.
+    fn segment(&self, database: u8, cursor: Cursor, out: &mut Vec<Place>) -> Option<Cursor> {
+        let table = self.index.table(database, cursor.slot)?;
+        let from = table.scan(cursor.from, |place| self.hash_of(*place), out)?;
+        Some(Cursor { from, ..cursor })
+    }
+
+    /// One segment of database 0, cut short once its entries take `bytes`, and where to continue in the slot.
+    pub fn segment_within(&self, cursor: Cursor, bytes: usize) -> (Vec<Place>, Option<Cursor>) {
+        let mut places = Vec::new();
+        let next = self.segment(0, cursor, &mut places);
         if places.iter().map(|place| self.bytes(*place)).sum::<usize>() <= bytes {
             return (places, next);
         }
-        let hash = |place: &Place| (self.index.hashing.hash(self.entry(*place).key()) >> 32) as u32;
-        places.sort_by_key(hash);
+        let hash = |place: &Place| position(self.hash_of(*place));
+        places.sort_by_cached_key(hash);
         let mut taken = 0;
         let last = places.windows(2).position(|pair| {
             taken += self.bytes(pair[0]);
@@ -101,8 +78,7 @@ impl Space {
     ) -> (Vec<Place>, Option<Cursor>) {
         let mut places = Vec::new();
         while cursor.slot < SLOTS {
-            let (part, next) = self.part(database, cursor, wanted);
-            places.extend(part);
+            let next = self.segment(database, cursor, &mut places);
             cursor = next.unwrap_or(Cursor::at(cursor.slot + 1));
             if places.len() >= wanted && cursor.slot < SLOTS {
                 return (places, Some(cursor));
@@ -121,6 +97,6 @@ impl Space {
         let table = slots
             .filter_map(|slot| self.index.table(database, slot))
             .find(|table| !table.is_empty())?;
-        table.iter().nth(random.usize(0..table.len())).copied()
+        table.random(random)
     }
 }

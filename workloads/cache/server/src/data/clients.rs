@@ -161,6 +161,17 @@ impl Clients {
         Rc::clone(gone)
     }
 
+    /// Disconnects the clients that have been idle for longer than `timeout`. A client blocked in WAIT is not idle.
+    pub fn end_idle(&self, timeout: Millis, now: Millis) {
+        for client in self.iter() {
+            if client.patience.get() != Patience::None {
+                client.seen.set(now);
+            } else if now.saturating_sub(client.seen.get()) > timeout {
+                client.end();
+            }
+        }
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Client> {
         self.by_id.values().map(|client| &**client)
     }

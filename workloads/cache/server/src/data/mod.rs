@@ -261,7 +261,11 @@ async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbe
         heartbeat.touch();
         let next = shard.borrow_mut().tick(now());
         if report_at <= tokio::time::Instant::now() {
-            reports.send_replace(shard.borrow().report());
+            let shard = shard.borrow();
+            if let Some(timeout) = shard.engine.idle_timeout() {
+                shard.clients.end_idle(timeout, now());
+            }
+            reports.send_replace(shard.report());
             report_at += REPORT_EVERY;
         }
         let due = Duration::from_millis(next.saturating_sub(now()));
