@@ -78,7 +78,13 @@ impl<'a> Crew<'a> for Group<'a> {
 
     fn price(&self, _: &Member<'a>) -> Option<String> {
         let alone = self.lead.as_ref().is_some_and(Lead::is_alone);
-        alone.then(|| "a group of one stops serving meanwhile".to_owned())
+        let outage = alone.then(|| "a group of one stops serving meanwhile".to_owned());
+        outage.or_else(|| self.restarts.impact.clone())
+    }
+
+    fn sole_copy(&self, member: &Member<'a>) -> Option<&str> {
+        let reason = self.restarts.sole_copies.get(&member.ordinal);
+        reason.map(String::as_str)
     }
 
     fn leader(&self) -> Option<i32> {

@@ -5,7 +5,7 @@ use kube::core::Resource;
 use kube::core::object::HasStatus;
 use quorate_api::Formation;
 
-use super::{Group, GroupSpec, phases};
+use super::{Group, GroupSpec, RestartRules, phases};
 use crate::pool::{self, Crew, Independent, Pool, Round, Step, View};
 use crate::{Decision, Desired, Kind, KindStatus, Observed};
 
@@ -15,6 +15,8 @@ pub(crate) struct Own<R> {
     pub pool: fn(&R, &Pool, &View<'_>) -> Pool,
     /// What comes after the steps of every group, of which the last argument is this time's.
     pub then: fn(&R, &Group<'_>, &Step) -> Step,
+    /// What a restart means for data that the group's log does not replicate.
+    pub restarts: Option<fn(&R, &View<'_>) -> RestartRules>,
 }
 
 /// One step towards what is wanted. `spec` is that of the group, if there is one; `record` is where the status has what is known of
@@ -54,7 +56,10 @@ pub(crate) fn decide<K: Kind>(
                     View::of(&needed, &desired.env, common, observed, now)
                 }
             };
-            let group = Group::of(view, spec, formed.clone());
+            let mut group = Group::of(view, spec, formed.clone());
+            if let Some(restarts) = own.as_ref().and_then(|own| own.restarts) {
+                group.restarts = restarts(resource, &group.view);
+            }
             let round = pool::round(&[&group], deleting, || {
                 let step = phases(&group);
                 let then = own.as_ref().map(|own| (own.then)(resource, &group, &step));

@@ -22,4 +22,5 @@ pub(crate) use decide::{Own, decide};
 pub use lead::Lead;
 pub use marks::{FOUNDER, GROUP_MARK, INCARNATION, LEFT, REMOVED, SET_ASIDE};
 pub(crate) use phases::phases;
+pub(crate) use view::RestartRules;
 pub use view::{Group, GroupSpec, Voters, role};

@@ -1,5 +1,7 @@
 //! A group, as a kind specifies it and as it was observed.
 
+use std::collections::BTreeMap;
+
 use quorate_wire::{ConfiguredMember, GroupRequest, MemberState, Part};
 
 use super::lead::Lead;
@@ -28,6 +30,15 @@ pub struct GroupSpec {
     pub beside: Option<&'static str>,
 }
 
+/// Restart rules that a kind derives from the status of all its members.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RestartRules {
+    /// The members that hold the only reachable copy of some data, by ordinal, with the reason.
+    pub sole_copies: BTreeMap<i32, String>,
+    /// What clients notice of any restart.
+    pub impact: Option<String>,
+}
+
 /// A group and the pool whose members form it, as they were observed.
 pub struct Group<'a> {
     pub(super) view: View<'a>,
@@ -36,6 +47,7 @@ pub struct Group<'a> {
     pub(super) record: Option<quorate_api::Formation>,
     /// Confirmed by a quorum of its own configuration, so that it is not one that was deposed.
     pub(super) lead: Option<Lead<'a>>,
+    pub(super) restarts: RestartRules,
 }
 
 impl<'a> Group<'a> {
@@ -57,6 +69,7 @@ impl<'a> Group<'a> {
             spec,
             record,
             lead,
+            restarts: RestartRules::default(),
         }
     }
 

@@ -39,6 +39,8 @@ pub struct Members {
     running: BTreeMap<String, Process>,
     /// By whatever tells one disk from another.
     disks: BTreeMap<String, Disk>,
+    /// The `own.role` that each observed pod reported. The rest of `own` is the leader's for all members.
+    roles: BTreeMap<String, Value>,
 }
 
 impl Members {
@@ -64,6 +66,7 @@ impl Members {
             group: Group::within(namespace),
             running: BTreeMap::new(),
             disks: BTreeMap::new(),
+            roles: BTreeMap::new(),
         }
     }
 
@@ -170,6 +173,9 @@ impl Members {
             version: said.version.clone(),
         };
         self.running.insert(pod.to_owned(), process);
+        if let Some(role) = said.own.as_ref().and_then(|own| own.get("role")) {
+            self.roles.insert(pod.to_owned(), role.clone());
+        }
         let known = &mut self.document.feature_level;
         *known = said.feature_level.max(*known);
         let mut led = said.groups.iter();
@@ -253,7 +259,15 @@ impl Members {
         let (process, disk) = (self.running.get(pod)?, self.disk(pod)?);
         let runs = self.is_grouped(pod) && disk.state == MemberState::Running;
         let group = runs.then(|| self.group.status(disk.id, &self.alive()));
+        let mut own = self.document.own.clone();
+        if let Some(Value::Object(own)) = &mut own {
+            match self.roles.get(pod) {
+                Some(role) => own.insert("role".to_owned(), role.clone()),
+                None => own.remove("role"),
+            };
+        }
         Some(MemberStatus {
+            own,
             name: pod.to_owned(),
             version: process.version.clone(),
             feature_level: self.knows(&process.version),

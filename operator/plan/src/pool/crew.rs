@@ -55,6 +55,11 @@ pub trait Crew<'a> {
     /// What its restart costs, where that is to be said aloud.
     fn price(&self, member: &Member<'a>) -> Option<String>;
 
+    /// Why this member holds the only reachable copy of some data, if it does. It counts like a restart blocker with `is_needed`.
+    fn sole_copy(&self, _: &Member<'a>) -> Option<&str> {
+        None
+    }
+
     /// The ordinal of the one that leads all others, where one does.
     fn leader(&self) -> Option<i32> {
         None

@@ -152,6 +152,10 @@ fn is_unblocked<'a>(
         let words = format!("{pod} serves, and does not say whether it is needed: {why}");
         return refuse(Refusal::MemberSilent, words);
     }
+    if let Some(reason) = crew.sole_copy(member) {
+        let pod = crew.view().pod_name(member.ordinal);
+        return refuse(Refusal::RestartBlocked, format!("{pod}: {reason}"));
+    }
     let blockers = member.status.map(|status| &status.restart_blockers);
     match blockers.into_iter().flatten().find(counts) {
         None => Ok(()),

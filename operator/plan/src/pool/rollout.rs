@@ -129,7 +129,11 @@ fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
     match allowed {
         Ok(()) => {
             let pod = view.pod_name(ordinal);
-            let price = crew.price(&member).map(|price| {
+            let price = crew.price(&member);
+            // The progress message is what `quorate plan` prints.
+            let impact = price.as_ref().map(|price| format!("; {price}"));
+            let impact = impact.unwrap_or_default();
+            let price = price.map(|price| {
                 let words = format!("{pod} restarts: {price}");
                 Step::told(Reason::UPGRADING, words)
             });
@@ -140,8 +144,8 @@ fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
                 .and(Step::waits(
                     Reason::UPGRADING,
                     match view.is_taken_back() {
-                        true => format!("{pod} goes back to what ran before"),
-                        false => format!("{pod} gets the new revision"),
+                        true => format!("{pod} goes back to what ran before{impact}"),
+                        false => format!("{pod} gets the new revision{impact}"),
                     },
                 ))
                 .partition(pool, ordinal)

@@ -5,7 +5,7 @@ use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus};
 use quorate_wire::cache::CacheMemberStatus;
 
 use super::shape::{Caches, GROUP};
-use super::shares;
+use super::{restarts, shares};
 use crate::group;
 use crate::pool::{self, Census, Member};
 use crate::{Decision, Desired, Observed};
@@ -23,6 +23,7 @@ pub(super) fn decide(
     let own = group::Own {
         pool: shares::pool,
         then: shares::share_out,
+        restarts: Some(restarts::rules),
     };
     group::decide(desired, observed, now, group, Some(own), |status| {
         &mut status.group

@@ -4,10 +4,9 @@ mod config;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
+mod restarts;
 mod shape;
 mod shares;
-#[cfg(test)]
-mod tests;
 mod try_next;
 mod validate;
 

@@ -176,6 +176,7 @@ impl Kind for CommitLogs {
         let own = group::Own {
             pool: drain::pool,
             then: drain::drain,
+            restarts: None,
         };
         group::decide(desired, observed, now, spec, Some(own), |status| {
             &mut status.group

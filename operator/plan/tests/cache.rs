@@ -1,14 +1,15 @@
-//! A cluster of caches that gets more shards, and fewer.
+//! The operator's decisions for a Cache cluster: resharding and rolling upgrades.
 #![allow(clippy::unwrap_used)]
 
 use jiff::Timestamp;
+use quorate_plan::cache::{Caches, POOL};
+use quorate_plan::testing::{sound_group, sound_member, sound_voter};
+use quorate_plan::{
+    Action, Answer, Desired, Env, Kind, Object, Observed, PoolStage, Stage, Template,
+};
 use quorate_wire::cache::{CacheLayout, CacheMemberStatus, ShareOut};
 use quorate_wire::{MemberState, MemberStatus, Role};
 use serde_json::{Value, json};
-
-use super::{Caches, POOL};
-use crate::testing::{sound_group, sound_member, sound_voter};
-use crate::{Action, Answer, Desired, Env, Kind, Object, Observed, PoolStage, Stage, Template};
 
 const UID: &str = "resource-1";
 const SET: &str = "demo-che";
@@ -207,4 +208,44 @@ fn the_feature_level_is_raised_once_non_voters_know_it_too() {
         let raise = |action: &Action| matches!(action, Action::Ask { request, .. } if request.name == "RaiseLevel");
         assert_eq!(actions.iter().any(raise), raises, "{actions:?}");
     }
+}
+
+/// Starts an upgrade of three shards in which member 5, the next to restart, and member 4 hold shard 2. Returns whether the
+/// restart is granted, and the progress message.
+fn upgrade(roles: [&str; 2], change: impl FnOnce(&mut Answer)) -> (bool, String) {
+    let mut desired = desired(3);
+    desired.resource.spec.replication.acknowledge = quorate_api::Acknowledge::Replica;
+    let mut observed = observed(&desired, 6, &three());
+    let set = observed.stateful_sets.get_mut(SET).unwrap();
+    set.status.as_mut().unwrap().update_revision = Some("demo-che-2".into());
+    let strategy = json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": 6 } });
+    set.spec.as_mut().unwrap().update_strategy = serde_json::from_value(strategy).unwrap();
+    for (ordinal, role) in [5, 4].into_iter().zip(roles) {
+        let answer = observed.members.get_mut(&format!("{SET}-{ordinal}"));
+        let status = answer.unwrap().status.as_mut().unwrap();
+        status.own.as_mut().unwrap()["role"] = json!(format!("{role} of 2"));
+    }
+    change(observed.members.get_mut(&format!("{SET}-4")).unwrap());
+    let decision = Caches::decide(&desired, &observed, now());
+    let conditions = decision.status.common.conditions.iter();
+    let progress = conditions.filter(|condition| condition.type_ == "Progressing");
+    let message = progress.map(|progress| progress.message.clone()).collect();
+    let partition = decision.stage.unwrap().pools[POOL.name].partition;
+    (partition == 5, message)
+}
+
+#[test]
+fn an_upgrade_does_not_count_a_silent_member_as_a_copy() {
+    for roles in [["Primary", "Replica"], ["Replica", "Primary"]] {
+        let (granted, message) = upgrade(roles, |other| other.status = Err("timeout".into()));
+        assert!(!granted, "{message}");
+        assert!(message.contains("copy of shard 2"), "{message}");
+        assert!(message.contains("no answer from demo-che-4"), "{message}");
+    }
+}
+
+#[test]
+fn an_upgrade_with_one_replica_states_the_write_pause() {
+    let (granted, message) = upgrade(["Primary", "Replica"], |_| {});
+    assert!(granted && message.contains("NOREPLICAS"), "{message}");
 }
