@@ -49,7 +49,8 @@ impl Shard {
         Ok(room.around(bytes))
     }
 
-    fn has_room(&self, more: usize) -> bool {
+    /// Whether connections may hold so many more bytes.
+    pub fn has_room(&self, more: usize) -> bool {
         let budget = self.engine.ledger().budget;
         let held = (self.outside.of_clients() + more) as u64;
         let can_be_made = self.held_outside() + more as u64 <= self.engine.most_declared();

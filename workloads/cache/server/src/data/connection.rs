@@ -1,6 +1,9 @@
 //! One connection. What it has sent is answered in order, whole requests at a time; while it is idle it holds no buffer.
+//!
+//! Many clients write a whole pipeline before they read any reply, so the connection keeps reading while replies are unsent.
 
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -15,13 +18,13 @@ use quorate_resp::Parser;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::clients::Client;
-use super::shard::Shard;
+use super::shard::{SCRATCH, Shard};
 use super::waiting::Waiting;
 use super::{now, requests};
 
 /// A client that takes nothing of its replies for this long is gone. (In tests sooner.)
 const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
-/// Replies of so many bytes are sent before more requests are answered: a pipeline costs no more memory than that.
+/// Replies of so many bytes are sent before more requests are answered, as long as the client reads them.
 const ENOUGH: usize = 256 << 10;
 /// Of the room that a large reply needed so much is kept for the next.
 const KEPT: usize = 2 * ENOUGH;
@@ -36,6 +39,8 @@ pub struct Connection {
     parser: Parser,
     /// What it has sent and is not answered: a piece of a request, or whole ones that wait for their turn.
     input: Vec<u8>,
+    /// The length of the prefix of `input` that has been answered already.
+    consumed: usize,
     /// Whether there may be whole requests in it.
     is_behind: bool,
     /// Whether the first of them waits for the replicas.
@@ -47,6 +52,9 @@ pub struct Connection {
     /// Replies that the client has not taken yet, from `sent` on.
     output: Vec<u8>,
     sent: usize,
+    /// Later replies, which follow `output`, and their total length.
+    queued: VecDeque<Box<[u8]>>,
+    queued_bytes: usize,
     is_flushed: bool,
     /// Nothing more is read.
     ends: bool,
@@ -62,12 +70,15 @@ impl Connection {
             client,
             parser,
             input: Vec::new(),
+            consumed: 0,
             is_behind: false,
             is_early: false,
             waiting: None,
             barrier: Barrier::default(),
             output: Vec::new(),
             sent: 0,
+            queued: VecDeque::new(),
+            queued_bytes: 0,
             is_flushed: true,
             ends: false,
             held: 0,
@@ -84,7 +95,10 @@ impl Connection {
     fn poll(&mut self, cx: &mut Context<'_>, shard: &RefCell<Shard>) -> Poll<io::Result<()>> {
         loop {
             ready!(self.poll_release(cx, shard))?;
-            ready!(self.poll_send(cx))?;
+            if self.poll_send(cx)?.is_pending() {
+                ready!(self.poll_read_ahead(cx, &mut shard.borrow_mut()))?;
+                continue;
+            }
             if self.ends {
                 return Pin::new(&mut self.conn).poll_shutdown(cx);
             }
@@ -95,9 +109,7 @@ impl Connection {
                 if self.is_early {
                     ready!(shard.poll_replicas(cx));
                 }
-                let input = std::mem::take(&mut self.input);
-                let taken = self.answer(shard, &input);
-                self.keep(input, taken);
+                self.answer_buffered(shard);
             } else {
                 let mut bytes = std::mem::take(&mut shard.scratch);
                 let read = self.poll_read(cx, &mut bytes);
@@ -124,6 +136,60 @@ impl Connection {
         }
     }
 
+    /// Takes one step while the client is not reading its replies: buffers more requests, or executes buffered ones.
+    ///
+    /// Requests are executed only while they take more memory than the unsent replies. A pipeline of reads therefore waits as
+    /// requests, and a pipeline of writes as replies. At a limit the connection waits until the client reads, or `STALL` ends it.
+    fn poll_read_ahead(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> Poll<io::Result<()>> {
+        if self.ends {
+            return Poll::Pending;
+        }
+        let (unread, unsent) = (self.unread(), self.unsent());
+        let growth = match self.input.capacity() - self.input.len() {
+            ..SCRATCH => SCRATCH.max(self.input.capacity() / 4),
+            _ => 0,
+        };
+        let may_read = unread < shard.limits.request && (growth == 0 || shard.has_room(growth));
+        let may_execute = self.is_behind
+            && self.waiting.is_none()
+            && unsent < shard.limits.output
+            && shard.has_room(KEPT);
+        if may_execute && (unread >= unsent.max(AHEAD) || !may_read) {
+            if self.is_early {
+                ready!(shard.poll_replicas(cx));
+            }
+            self.answer_buffered(shard);
+            self.reply(cx, shard)?;
+        } else if may_read {
+            let mut bytes = std::mem::take(&mut shard.scratch);
+            let read = self.poll_read(cx, &mut bytes);
+            if let Poll::Ready(Ok(came @ 1..)) = read {
+                self.input.reserve_exact(growth);
+                self.input.extend_from_slice(&bytes[..came]);
+                self.is_behind = true;
+            }
+            shard.scratch = bytes;
+            // A client that has closed its sending side still gets its replies.
+            if ready!(read)? == 0 {
+                return Poll::Pending;
+            }
+        } else {
+            return Poll::Pending;
+        }
+        self.weigh(shard);
+        Poll::Ready(Ok(()))
+    }
+
+    /// The bytes of buffered requests.
+    fn unread(&self) -> usize {
+        self.input.len() - self.consumed
+    }
+
+    /// The bytes of buffered replies.
+    fn unsent(&self) -> usize {
+        self.output.len() - self.sent + self.queued_bytes
+    }
+
     /// Lets the client wait. Meanwhile it is read on, since only so it is found out that somebody is gone.
     fn poll_wait(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> Poll<io::Result<()>> {
         let waiting = self.waiting.as_mut();
@@ -134,7 +200,7 @@ impl Connection {
         }
         let mut bytes = std::mem::take(&mut shard.scratch);
         let read = loop {
-            if self.input.len() >= AHEAD {
+            if self.unread() >= AHEAD {
                 break Ok(());
             }
             match self.poll_read(cx, &mut bytes) {
@@ -166,17 +232,22 @@ impl Connection {
             self.input.extend_from_slice(&came[taken..]);
             return;
         }
-        let mut input = std::mem::take(&mut self.input);
-        input.extend_from_slice(came);
-        let taken = self.answer(shard, &input);
-        self.keep(input, taken);
+        self.input.extend_from_slice(came);
+        self.answer_buffered(shard);
     }
 
-    fn keep(&mut self, mut input: Vec<u8>, taken: usize) {
-        if taken < input.len() {
-            input.drain(..taken);
-            self.input = input;
+    /// Answers the next buffered requests. The buffer is compacted only when half of it is consumed, to keep copying linear.
+    fn answer_buffered(&mut self, shard: &mut Shard) {
+        let mut input = std::mem::take(&mut self.input);
+        let mut consumed = std::mem::take(&mut self.consumed);
+        consumed += self.answer(shard, &input[consumed..]);
+        if consumed == input.len() {
+            return;
         }
+        if consumed >= input.len() / 2 {
+            input.drain(..std::mem::take(&mut consumed));
+        }
+        (self.input, self.consumed) = (input, consumed);
     }
 
     /// Answers whole requests, as long as there is room for replies. How many bytes they took.
@@ -246,17 +317,21 @@ impl Connection {
     fn reply(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> io::Result<()> {
         // However this ends, the next client finds none of it.
         let mut output = std::mem::take(&mut shard.output);
+        let is_next = self.unsent() == 0;
         let sent = match self.verdict(cx, shard) {
-            Verdict::Go => self.send_at_once(cx, &output)?,
-            Verdict::Wait => 0,
+            Verdict::Go if is_next => self.send_at_once(cx, &output)?,
+            Verdict::Go | Verdict::Wait => 0,
             Verdict::Gone => return Err(io::Error::other("another may be the primary")),
         };
         if sent == output.len() {
             output.clear();
             output.shrink_to(KEPT);
             shard.output = output;
-        } else {
+        } else if is_next {
             (self.output, self.sent) = (output, sent);
+        } else {
+            self.queued_bytes += output.len();
+            self.queued.push_back(output.into());
         }
         Ok(())
     }
@@ -308,8 +383,14 @@ impl Connection {
                 more => self.sent += more,
             }
             self.is_flushed = false;
+            if self.sent == self.output.len()
+                && let Some(next) = self.queued.pop_front()
+            {
+                self.queued_bytes -= next.len();
+                (self.output, self.sent) = (next.into(), 0);
+            }
         }
-        (self.output, self.sent) = (Vec::new(), 0);
+        self.drop_output();
         if !self.is_flushed {
             ready!(Pin::new(&mut self.conn).poll_flush(cx))?;
             self.is_flushed = true;
@@ -317,13 +398,20 @@ impl Connection {
         Poll::Ready(Ok(()))
     }
 
+    fn drop_output(&mut self) {
+        (self.output, self.sent) = (Vec::new(), 0);
+        (self.queued, self.queued_bytes) = (VecDeque::new(), 0);
+    }
+
     /// Says what it takes. Who takes too much loses the connection, as in Redis.
     fn weigh(&mut self, shard: &mut Shard) {
         let state = self.client.session.borrow().size() + self.parser.size();
-        let held = self.input.capacity() + self.output.capacity() + state.saturating_sub(LITTLE);
+        let buffers = self.input.capacity() + self.output.capacity() + self.queued_bytes;
+        let held = buffers + state.saturating_sub(LITTLE);
         if held != self.held && !shard.hold(&mut self.held, held) {
             shard.metrics.overflowed.inc();
-            (self.output, self.sent, self.ends) = (Vec::new(), 0, true);
+            self.drop_output();
+            self.ends = true;
         }
     }
 }
