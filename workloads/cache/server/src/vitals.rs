@@ -130,11 +130,11 @@ impl Seated {
         }
     }
 
-    /// Its keys would be lost, and a replica is on its way.
+    /// A restart would lose the shard's keys.
     fn blocker(&self) -> Option<RestartBlocker> {
         self.standing.borrow().is_alone.then(|| RestartBlocker {
             code: "OnlyCopy".into(),
-            message: "no replica has all of its keys yet".into(),
+            message: "no replica that responds has all of its keys".into(),
             is_needed: true,
         })
     }

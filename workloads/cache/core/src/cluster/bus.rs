@@ -1,6 +1,6 @@
 //! What nodes and controllers say to each other. Any message may be lost, come late or twice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -105,6 +105,18 @@ wire!(enum Ask {
     5 Hand { shard, epoch, gift, to_epoch },
 });
 
+impl Ask {
+    /// Requests [`Tell::Failed`].
+    ///
+    /// A member of an earlier release closes the connection on an unknown variant, but ignores a resignation from a shard that
+    /// does not exist. With this encoding the request is safe to send to any controller, and the new variant only reaches
+    /// members that know it. No feature level is needed, so a rollback stays possible.
+    pub const FAILURES: Self = Self::Resign {
+        shard: u32::MAX,
+        epoch: 0,
+    };
+}
+
 /// What a controller tells a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Tell {
@@ -125,12 +137,15 @@ pub enum Tell {
     },
     /// It shall renew now: how far it is matters.
     Report,
+    /// The processes that have stopped renewing. Sent only in response to [`Ask::FAILURES`].
+    Failed(BTreeSet<Id>),
 }
 wire!(enum Tell {
     1 Map(map),
     2 Ruler(ruler),
     3 Lease { to, sent, shard, epoch },
     4 Report,
+    5 Failed(failed),
 });
 
 /// A place in a shard's history: so many bytes of what the primary of this epoch wrote or took over.

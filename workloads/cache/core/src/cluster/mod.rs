@@ -60,5 +60,7 @@ pub mod control {
 
 /// The node, with its inputs and effects.
 pub mod member {
-    pub use super::node::{Barrier, Data, Effect, Input, Node, Refusal, Route, Uncounted, Verdict};
+    pub use super::node::{
+        Barrier, Data, Effect, Health, Input, Node, Refusal, Route, Uncounted, Verdict,
+    };
 }

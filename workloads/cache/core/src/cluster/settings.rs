@@ -82,6 +82,11 @@ impl Settings {
         wrong.map_or(Ok(()), |(_, why)| Err(why))
     }
 
+    /// How long a member must be silent before clients are told that it has failed. It outlasts a change of controller.
+    pub(super) fn failure_timeout(&self) -> Duration {
+        self.silence * 3
+    }
+
     /// How long a controller waits before nobody can hold a lease that was asked for before.
     pub(super) fn lapse(&self) -> Duration {
         self.lease + self.lease * self.drift_percent / 100

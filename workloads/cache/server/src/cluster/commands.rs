@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use quorate_cache_core::cluster::member::Health;
 use quorate_cache_core::cluster::{Contact, Map, Name, Role, Shard};
 use quorate_cache_core::{Engine, SLOTS, slot};
 use quorate_resp::{Args, Reply};
@@ -14,10 +15,10 @@ pub fn answer(seat: &Seat, engine: &Engine, args: Args<'_>, reply: &mut Reply<'_
     let number = |at: usize| word(at).parse::<u16>().ok().filter(|slot| *slot < SLOTS);
     let map = seat.map();
     match (word(1).as_str(), args.len()) {
-        ("SLOTS", 2) => slots(map, reply),
-        ("SHARDS", 2) => shards(map, reply),
+        ("SLOTS", 2) => slots(seat, map, reply),
+        ("SHARDS", 2) => shards(seat, map, reply),
         ("NODES", 2) => reply.verbatim(&nodes(seat, map)),
-        ("INFO", 2) => reply.verbatim(&info(map)),
+        ("INFO", 2) => reply.verbatim(&info(seat, map)),
         ("MYID", 2) => reply.bulk(id(&seat.node().id().name).as_bytes()),
         ("KEYSLOT", 3) => reply.integer(slot::of(args.get(2).unwrap_or_default()).into()),
         ("COUNTKEYSINSLOT", 3) => match number(2) {
@@ -54,7 +55,7 @@ fn id(name: &str) -> String {
 }
 
 /// Who holds a shard's keys and answers for them, the primary first.
-fn holders<'m>(map: &'m Map, shard: &'m Shard) -> Vec<(&'m str, &'m Contact)> {
+fn holders<'m>(map: &'m Map, shard: &'m Shard) -> Vec<(&'m Name, &'m Contact)> {
     let primary = shard.primary.iter().map(|primary| &primary.name);
     let is_primary = |name: &&Name| {
         shard
@@ -65,18 +66,23 @@ fn holders<'m>(map: &'m Map, shard: &'m Shard) -> Vec<(&'m str, &'m Contact)> {
     let replicas = shard.members.iter().filter(|name| !is_primary(name));
     let names = primary.chain(replicas);
     names
-        .filter_map(|name| Some((&**name, &map.nodes.get(name)?.contact)))
+        .filter_map(|name| Some((name, &map.nodes.get(name)?.contact)))
         .collect()
 }
 
-fn slots(map: &Map, reply: &mut Reply<'_>) {
+/// As in Redis, replicas that cannot serve reads are left out, and a failed primary stays until it is replaced.
+fn slots(seat: &Seat, map: &Map, reply: &mut Reply<'_>) {
     let served = map.shards.iter().filter(|shard| shard.primary.is_some());
     let ranges: Vec<_> = served
         .flat_map(|shard| shard.slots.ranges().map(move |range| (range, shard)))
         .collect();
     reply.array(ranges.len());
     for (range, shard) in ranges {
-        let holders = holders(map, shard);
+        let mut holders = holders(map, shard);
+        holders.retain(|(name, _)| {
+            let is_primary = shard.primary.as_ref().is_some_and(|it| it.name == **name);
+            is_primary || seat.node().health(shard, name) == Health::Online
+        });
         reply.array(2 + holders.len());
         reply.integer(range.start.into());
         reply.integer(i64::from(range.end) - 1);
@@ -90,7 +96,7 @@ fn slots(map: &Map, reply: &mut Reply<'_>) {
     }
 }
 
-fn shards(map: &Map, reply: &mut Reply<'_>) {
+fn shards(seat: &Seat, map: &Map, reply: &mut Reply<'_>) {
     reply.array(map.shards.len());
     for shard in &map.shards {
         reply.map(2);
@@ -111,12 +117,17 @@ fn shards(map: &Map, reply: &mut Reply<'_>) {
             } else {
                 "replica"
             };
+            let health = match seat.node().health(shard, name) {
+                Health::Online => "online",
+                Health::Loading => "loading",
+                Health::Failed => "fail",
+            };
             for (key, value) in [
                 ("id", id(name)),
                 ("ip", contact.host.clone()),
                 ("endpoint", contact.host.clone()),
                 ("role", role.to_owned()),
-                ("health", "online".to_owned()),
+                ("health", health.to_owned()),
             ] {
                 reply.bulk(key.as_bytes());
                 reply.bulk(value.as_bytes());
@@ -136,15 +147,19 @@ fn nodes(seat: &Seat, map: &Map) -> String {
         let holders = holders(map, shard);
         let first = holders.first().map(|(name, _)| id(name));
         for (at, (name, contact)) in holders.iter().enumerate() {
-            let myself = if **name == **own { "myself," } else { "" };
+            let myself = if *name == own { "myself," } else { "" };
             let (role, of) = match (at, &first) {
                 (1.., Some(primary)) => ("slave", primary.as_str()),
                 _ => ("master", "-"),
             };
+            let (fail, link) = match seat.node().health(shard, name) {
+                Health::Failed => (",fail", "disconnected"),
+                Health::Online | Health::Loading => ("", "connected"),
+            };
             let (host, port) = (&contact.host, contact.client);
             let _ = write!(
                 lines,
-                "{} {host}:{port}@{port},{host} {myself}{role} {of} 0 0 {} connected",
+                "{} {host}:{port}@{port},{host} {myself}{role}{fail} {of} 0 0 {} {link}",
                 id(name),
                 shard.epoch
             );
@@ -159,21 +174,27 @@ fn nodes(seat: &Seat, map: &Map) -> String {
     lines
 }
 
-fn info(map: &Map) -> String {
-    let served = map.shards.iter().filter(|shard| shard.primary.is_some());
-    let served: usize = served.map(|shard| shard.slots.len()).sum();
-    let state = if served == usize::from(SLOTS) {
+fn info(seat: &Seat, map: &Map) -> String {
+    let assigned = map.shards.iter().filter(|shard| shard.primary.is_some());
+    let assigned: usize = assigned.map(|shard| shard.slots.len()).sum();
+    let ok = seat.slots_ok();
+    let state = if ok == usize::from(SLOTS) {
         "ok"
     } else {
         "fail"
     };
+    let epoch = seat.node().place().map_or(0, |shard| shard.epoch);
     [
         ("cluster_state", state.to_owned()),
-        ("cluster_slots_assigned", served.to_string()),
-        ("cluster_slots_ok", served.to_string()),
+        ("cluster_slots_assigned", assigned.to_string()),
+        ("cluster_slots_ok", ok.to_string()),
+        // The controller alone detects failures, so none is ever merely suspected.
+        ("cluster_slots_pfail", "0".to_owned()),
+        ("cluster_slots_fail", (assigned - ok).to_string()),
         ("cluster_known_nodes", map.nodes.len().to_string()),
         ("cluster_size", map.shards.len().to_string()),
         ("cluster_current_epoch", map.version.to_string()),
+        ("cluster_my_epoch", epoch.to_string()),
     ]
     .iter()
     .fold(String::new(), |mut text, (key, value)| {

@@ -45,6 +45,8 @@ pub struct Seat {
     waiting: Vec<Waker>,
     /// See [`Node::is_ahead`]; as of the latest write or round.
     is_ahead: bool,
+    /// See [`Node::is_failing_over`]; as of the latest round.
+    is_failing_over: bool,
     /// Told when somebody wrote: the round is to be ended.
     pub round: Rc<Notify>,
 }
@@ -67,6 +69,7 @@ impl Seat {
             effects: Vec::new(),
             waiting: Vec::new(),
             is_ahead: false,
+            is_failing_over: false,
             round: Rc::default(),
         }
     }
@@ -109,6 +112,7 @@ impl Seat {
     pub fn flush(&mut self, engine: &mut Engine, now: Millis) {
         let data = &mut Data { engine, now };
         self.node.flush(self.clock.now(), data, &mut self.effects);
+        self.node.poll_failures(self.clock.now(), &mut self.effects);
         while !self.effects.is_empty() {
             for effect in std::mem::take(&mut self.effects) {
                 self.carry_out(effect, data);
@@ -120,6 +124,7 @@ impl Seat {
             fastrand::shuffle(&mut self.waiting);
         }
         self.is_ahead = self.node.is_ahead(self.clock.now());
+        self.is_failing_over = self.node.is_failing_over(self.clock.now());
         self.waiting.drain(..).for_each(Waker::wake);
     }
 
@@ -159,10 +164,7 @@ impl Seat {
                 self.node.is_whole() && self.node.place().is_some_and(|place| place.has_in_sync(id))
             }
         };
-        let heirs = |place| map.heirs(place).count();
-        let is_alone = matches!(role, Role::Primary { .. })
-            && map.layout.replicas > 0
-            && self.node.place().map_or(0, heirs) < 2;
+        let is_alone = self.node.is_only_copy(self.clock.now());
         self.standing.send_if_modified(|standing| {
             let news = standing.map.version != map.version
                 || (standing.role, standing.serves, standing.is_alone) != (role, serves, is_alone);
@@ -226,9 +228,19 @@ impl Seat {
         self.node.written_by(wrote, self.clock.now())
     }
 
-    /// Whether writes are to wait for the replicas.
-    pub fn is_ahead(&self) -> bool {
-        self.is_ahead
+    /// Whether writes wait, for slow replicas or for the end of a failover.
+    pub fn pauses_writes(&self) -> bool {
+        self.is_ahead || self.is_failing_over
+    }
+
+    /// Whether reads wait too: a failover is in progress and this member has no lease.
+    pub fn pauses_reads(&self) -> bool {
+        self.is_failing_over && self.admits(false).is_err()
+    }
+
+    /// See [`Node::slots_ok`].
+    pub fn slots_ok(&self) -> usize {
+        self.node.slots_ok(self.clock.now())
     }
 
     /// Wakes `cx` when others may have gone on.

@@ -94,10 +94,13 @@ pub fn answer(
     answered
 }
 
-/// Whether a request has to wait until replicas have taken what was written before.
+/// Whether a request has to wait, for slow replicas or for the end of a failover.
 pub fn is_early(shard: &Shard, args: Args<'_>) -> bool {
-    shard.seat.as_ref().is_some_and(|seat| seat.is_ahead())
-        && args.get(0).and_then(command::find).is_some_and(may_write)
+    let Some(seat) = shard.seat.as_ref().filter(|seat| seat.pauses_writes()) else {
+        return false;
+    };
+    let command = args.get(0).and_then(command::find);
+    command.is_some_and(|it| may_write(it) || is_for_keys(it, args) && seat.pauses_reads())
 }
 
 fn is_of_http(name: &[u8]) -> bool {

@@ -84,10 +84,10 @@ impl Shard {
         self.clients.len() > self.limits.clients
     }
 
-    /// Waits until replicas can take more writes.
+    /// Waits until writes are no longer paused.
     pub fn poll_replicas(&mut self, cx: &Context<'_>) -> Poll<()> {
         match &mut self.seat {
-            Some(seat) if seat.is_ahead() => {
+            Some(seat) if seat.pauses_writes() => {
                 seat.wake_later(cx);
                 Poll::Pending
             }

@@ -242,6 +242,7 @@ impl Controller {
             return;
         }
         match ask {
+            _ if ask == Ask::FAILURES => self.report_failures(&from.name, now, out),
             Ask::Register { replaces, contact } => {
                 let key = (from.name.clone(), 0);
                 let register = Command::Register {
@@ -291,6 +292,21 @@ impl Controller {
                 position,
             } => self.renew(from, (sent, version, position), now, out),
         }
+    }
+
+    /// Tells a member which processes are silent. A new controller waits until all have had time to find it.
+    fn report_failures(&self, to: &Name, now: Duration, out: &mut Vec<Effect>) {
+        let timeout = self.settings.failure_timeout();
+        if self.reign.is_none_or(|reign| now < reign.since + timeout) {
+            return;
+        }
+        let nodes = self.map.nodes.iter();
+        let ids = nodes.map(|(name, member)| Id::of((name, &member.incarnation)));
+        let failed = ids.filter(|id| {
+            let heard = self.heard.get(&id.name);
+            heard.is_none_or(|it| it.incarnation != id.incarnation || now >= it.at + timeout)
+        });
+        tell(to, Tell::Failed(failed.collect()), out);
     }
 
     fn renew(

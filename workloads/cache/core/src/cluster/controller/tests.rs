@@ -260,3 +260,23 @@ fn a_command_above_the_feature_level_is_not_proposed() {
         assert_eq!(scene.map.nodes.contains_key("c"), is_registered);
     }
 }
+
+#[test]
+fn silent_members_are_reported_only_on_request() {
+    let mut scene = Scene::new();
+    let reports = |scene: &mut Scene| -> Vec<Tell> {
+        let told = scene.told.drain(..).map(|(_, tell)| tell);
+        told.filter(|tell| matches!(tell, Tell::Failed(_)))
+            .collect()
+    };
+    scene.ask("a", Ask::FAILURES);
+    assert_eq!(reports(&mut scene), [], "the controller is too new to know");
+    scene.now += LEASE * 2;
+    scene.renew("a");
+    assert_eq!(reports(&mut scene), []);
+    scene.ask("a", Ask::FAILURES);
+    assert_eq!(reports(&mut scene), [Tell::Failed([id("b")].into())]);
+    scene.renew("b");
+    scene.ask("a", Ask::FAILURES);
+    assert_eq!(reports(&mut scene), [Tell::Failed([].into())]);
+}

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::{Effect, Node};
 use crate::cluster::bus::{Ask, Message, Stream};
 use crate::cluster::map::Role;
+use crate::cluster::settings::Acknowledge;
 
 /// How far it is.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,7 +42,7 @@ impl Leaving {
     }
 
     /// Since when it is at it.
-    fn since(self) -> Option<Duration> {
+    pub fn since(self) -> Option<Duration> {
         match self {
             Leaving::Begun(since) | Leaving::Ready(since) | Leaving::Resigned(since) => Some(since),
             Leaving::Not | Leaving::Done => None,
@@ -97,13 +98,16 @@ impl Node {
             Role::Replica { shard, epoch } => {
                 let place = self.map.shard(shard);
                 let to = place.and_then(|place| place.primary.as_ref());
-                if let Some(to) = to.filter(|_| self.asking.next() <= now) {
+                // The last replica is never removed from the in-sync set, so waiting for that only prolongs the write pause.
+                let is_last = self.settings.acknowledge == Acknowledge::Replica
+                    && place.is_some_and(|place| place.in_sync.len() == 2);
+                if let Some(to) = to.filter(|_| is_last || self.asking.next() <= now) {
                     out.push(Effect::Send {
                         to: to.name.clone(),
                         message: Message::Stream(Stream::Bye { epoch }),
                     });
                 }
-                place.is_some_and(|place| place.has_in_sync(&self.id))
+                !is_last && place.is_some_and(|place| place.has_in_sync(&self.id))
             }
         };
         if late || !rests {

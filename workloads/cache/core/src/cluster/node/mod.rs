@@ -4,6 +4,7 @@ mod backlog;
 mod data;
 mod follower;
 mod giver;
+mod health;
 mod history;
 mod lead;
 mod leave;
@@ -19,8 +20,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use data::Data;
+pub use health::Health;
 
 use self::giver::Giver;
+use self::health::FailureReport;
 use self::history::History;
 use self::leave::Leaving;
 use self::primary::Primary;
@@ -143,6 +146,7 @@ pub struct Node {
     giver: Option<Giver>,
     taker: Taker,
     leaving: Leaving,
+    failures: FailureReport,
     /// Until when it tries to give way, as it was asked to: it takes no writes meanwhile.
     yields_until: Duration,
     /// The process is to end.
@@ -163,6 +167,7 @@ impl Node {
             giver: None,
             taker: Taker::default(),
             leaving: Leaving::default(),
+            failures: FailureReport::default(),
             yields_until: Duration::ZERO,
             ends: false,
             id,
@@ -273,7 +278,13 @@ impl Node {
     ) {
         match tell {
             Tell::Map(map) => self.learn(map, now, data, out),
-            Tell::Ruler(ruler) => self.asking.told(&from.name, ruler, now),
+            Tell::Ruler(ruler) => {
+                if ruler.as_ref() == Some(&from.name) {
+                    self.failures.controller_seen = Some(now);
+                }
+                self.asking.told(&from.name, ruler, now);
+            }
+            Tell::Failed(failed) => self.failures.failed = failed,
             Tell::Report => self.asking.hurry(),
             Tell::Lease {
                 to,
@@ -397,6 +408,34 @@ impl Node {
             true => Err(Refusal::NoReplicas),
             false => Ok(()),
         }
+    }
+
+    /// Whether requests that [`Self::admits`] would refuse should wait instead, because the primary is being replaced. This
+    /// covers the old primary until it learns its successor, and the new one until it has its lease and its replicas follow. Both
+    /// waits are bounded.
+    pub fn is_failing_over(&self, now: Duration) -> bool {
+        let Some(primary) = &self.primary else {
+            return false;
+        };
+        if let Some(since) = self.leaving.since() {
+            return now <= since + self.settings.lease * 2;
+        }
+        primary.is_new(now)
+            && match self.admits(true, now) {
+                Ok(()) => false,
+                Err(Refusal::NoLease) => true,
+                Err(Refusal::NoReplicas) => primary.has_in_sync_replicas(),
+            }
+    }
+
+    /// Whether it is a primary that should have replicas, and no in-sync replica is responding. The map alone cannot tell: it
+    /// keeps the last replica in sync however long that is silent.
+    pub fn is_only_copy(&self, now: Duration) -> bool {
+        let (Some(primary), Some(place)) = (&self.primary, self.place()) else {
+            return false;
+        };
+        let is_copied = self.map.heirs(place).count() > 1 && primary.is_followed(now);
+        self.map.layout.replicas > 0 && !is_copied
     }
 
     /// Whether writes are to wait, since half of the backlog is not sent yet: more would leave a replica behind that is well.

@@ -157,7 +157,7 @@ impl Primary {
 
     /// Those in sync that follow, or may not have had the time to.
     fn kept(&self, map: &Map, place: &Shard, now: Duration) -> impl Iterator<Item = &Id> {
-        let new = now < self.since + self.silence;
+        let new = self.is_new(now);
         self.in_sync.iter().filter(move |id| {
             let belongs = map.knows(id) && place.members.contains(&id.name);
             let follows = match self.follower(id) {
@@ -212,6 +212,16 @@ impl Primary {
             true => end,
             false => self.released,
         }
+    }
+
+    /// Whether it was promoted so recently that its replicas may not have connected yet.
+    pub fn is_new(&self, now: Duration) -> bool {
+        now < self.since + self.silence
+    }
+
+    /// Whether the map lists any replica in sync.
+    pub fn has_in_sync_replicas(&self) -> bool {
+        !self.in_sync.is_empty()
     }
 
     /// Whether somebody who could be promoted follows.

@@ -268,3 +268,86 @@ fn replicas_that_have_a_write_are_counted_while_they_are_there() {
     scene.spread();
     assert_eq!(written(&scene, 0, barrier), Err(Uncounted::AnotherEpoch));
 }
+
+impl Scene {
+    /// `acknowledge: Replica`, with b in sync.
+    fn replicated() -> Self {
+        let mut scene = Scene::new(Acknowledge::Replica);
+        scene.lease();
+        scene.run();
+        scene.map.layout.replicas = 1;
+        scene.map.layout.shards = 1;
+        let shard = &mut scene.map.shards[0];
+        shard.in_sync.insert("b".into(), 1);
+        shard.revision += 1;
+        scene.spread();
+        scene
+    }
+
+    /// Signals a node to stop, and returns the effects of that round.
+    fn terminate(&mut self, at: usize) -> Vec<Effect> {
+        let (mut out, place) = (Vec::new(), &mut self.places[at]);
+        let mut data = Data {
+            engine: &mut place.engine,
+            now: 0,
+        };
+        place.node.step(Input::Leave, self.now, &mut data, &mut out);
+        place.node.flush(self.now, &mut data, &mut out);
+        out
+    }
+}
+
+#[test]
+fn a_silent_replica_is_no_copy_although_the_map_lists_it_in_sync() {
+    let scene = Scene::replicated();
+    let primary = &scene.places[0].node;
+    assert!(!primary.is_only_copy(scene.now));
+    assert!(primary.is_only_copy(scene.now + LEASE));
+}
+
+#[test]
+fn the_last_replica_stops_without_waiting() {
+    assert!(Scene::replicated().terminate(1).contains(&Effect::Left));
+}
+
+#[test]
+fn requests_wait_during_a_planned_failover_for_a_bounded_time() {
+    let mut scene = Scene::replicated();
+    let waits = |scene: &Scene, at: usize, after: Duration| {
+        scene.places[at].node.is_failing_over(scene.now + after)
+    };
+    assert!(!waits(&scene, 0, Duration::ZERO));
+    scene.terminate(0);
+    assert!(waits(&scene, 0, Duration::ZERO) && !waits(&scene, 0, LEASE * 3));
+    let shard = &mut scene.map.shards[0];
+    (shard.epoch, shard.revision, shard.primary) = (2, 3, Some(id("b")));
+    scene.spread();
+    assert!(!waits(&scene, 0, Duration::ZERO), "it redirects now");
+    assert!(waits(&scene, 1, Duration::ZERO) && !waits(&scene, 1, LEASE));
+    let lease = Tell::Lease {
+        to: 1,
+        sent: scene.now.as_micros() as u64,
+        shard: 0,
+        epoch: 2,
+    };
+    scene.tell(1, Message::Tell(lease));
+    assert!(waits(&scene, 1, Duration::ZERO), "no replica follows yet");
+}
+
+#[test]
+fn failed_members_and_a_missing_controller_are_reported() {
+    let mut scene = Scene::replicated();
+    scene.tell(1, Message::Tell(Tell::Ruler(Some("a".into()))));
+    let view = |scene: &Scene| {
+        let node = &scene.places[1].node;
+        let health = node.health(&scene.map.shards[0], &"a".into());
+        (health, node.slots_ok(scene.now))
+    };
+    assert_eq!(view(&scene), (Health::Online, 16384));
+    scene.tell(1, Message::Tell(Tell::Failed([id("a")].into())));
+    assert_eq!(view(&scene), (Health::Failed, 0));
+    scene.tell(1, Message::Tell(Tell::Failed([].into())));
+    assert_eq!(view(&scene), (Health::Online, 16384));
+    scene.now += LEASE * 2;
+    assert_eq!(view(&scene), (Health::Online, 0));
+}
