@@ -1,7 +1,9 @@
 //! A Cache: what `up` tells people to try works as it is told, with Redis' own programs.
 
+mod connections;
 mod failover;
 mod faults;
+mod health;
 mod memory;
 mod scale;
 mod suites;

@@ -1,0 +1,81 @@
+//! A cluster with a stopped member: what clients are told, and what an upgrade does.
+
+use anyhow::{Context, Result, ensure};
+use quorate_world::{Member, signal};
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::failover::primary;
+use super::{Cache, DEADLINE, KIND, manifest};
+use crate::turn::turn;
+
+fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
+    cache.paste(&[&format!("redis-cli -h {} {command}", member.address)])
+}
+
+#[test]
+#[ignore = "it takes half a minute: make soak PART=processes"]
+fn a_stopped_replica_is_reported_as_failed_and_blocks_the_restart_of_its_primary() -> Result<()> {
+    let _turn = turn();
+    let cache = Cache::of_shards(3)?;
+    // An upgrade starts with the highest ordinal: make that member a primary.
+    let find = |name: &str| {
+        let mut members = cache.up.members()?.into_iter();
+        members.find(|it| it.name == name).context("no such member")
+    };
+    let last = find("demo-che-5")?;
+    let role = |member: &Member| cli(&cache, member, "role");
+    if role(&last)?.starts_with("slave") {
+        let host = role(&last)?.lines().nth(1).context("no host")?.to_owned();
+        let mut members = cache.up.members()?.into_iter();
+        let old = members.find(|it| it.address.to_string() == host);
+        let old = [old.context("no primary")?];
+        signal(old[0].pid, Signal::TERM)?;
+        cache.up.wait_restarted(&old, DEADLINE)?;
+        cache.up.wait_ready(KIND, "demo", DEADLINE)?;
+    }
+    let replica = find(role(&last)?.lines().nth(2).context("no replica")?)?;
+    let mut primaries = (0..3).filter_map(|shard| primary(&cache, shard).ok());
+    let observer = primaries.find(|it| it.name != last.name && it.name != replica.name);
+    let observer = observer.context("no other primary")?;
+    let info = || cli(&cache, &observer, "cluster info");
+    ensure!(info()?.contains("cluster_slots_fail:0"), "{}", info()?);
+
+    signal(replica.pid, Signal::STOP)?;
+    let checked = (|| {
+        cache.up.wait("the replica has failed", DEADLINE, || {
+            Ok(cli(&cache, &observer, "cluster nodes")?.contains("slave,fail"))
+        })?;
+        let slots = cli(&cache, &observer, "cluster slots")?;
+        let address = replica.address.to_string();
+        ensure!(!slots.lines().any(|line| line == address), "{slots}");
+        ensure!(cli(&cache, &observer, "cluster shards")?.contains("health\nfail"));
+        ensure!(info()?.contains("cluster_state:ok"));
+
+        let spec = json!({
+            "mode": "Cluster", "shards": 3, "replicas": 1, "ttlJitterPercent": 50,
+            "replication": { "acknowledge": "Replica" },
+        });
+        let file = manifest(&spec, &cache.folder)?;
+        cache.up.wait("the plan waits", DEADLINE, || {
+            let plan = cache.up.run(&["plan", "-f", &file])?;
+            ensure!(plan.contains("only reachable copy"), "{plan}");
+            Ok(!plan.contains("demo-che-5 restarts"))
+        })?;
+        cache.up.run(&["apply", "-f", &file])?;
+        cache.up.wait("the upgrade waits", DEADLINE, || {
+            let status = cache.up.get(KIND, "demo")?["status"].to_string();
+            Ok(status.contains("only reachable copy"))
+        })?;
+        ensure!(find(&last.name)?.pid == last.pid);
+
+        signal(last.pid, Signal::STOP)?;
+        cache.up.wait("the shard has failed", DEADLINE, || {
+            Ok(info()?.contains("cluster_state:fail"))
+        })
+    })();
+    // A liveness probe may have replaced either of them.
+    let _ = signal(last.pid, Signal::CONT);
+    let _ = signal(replica.pid, Signal::CONT);
+    checked
+}
