@@ -22,7 +22,7 @@ spec:
       every: 1
       # Or LeakyBucket, FixedWindow, SlidingWindow, SlidingLog.
       algorithm: TokenBucket
-      # Or Shadow, to try it out.
+      # Or Shadow, to try it out. Add `overdraft: true` for costs that are known only after the response.
       mode: Enforce
       # In mode Cluster: exact, or Lease, Gossip, which need not ask another member each time.
       sharing: Owner

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use prost::Message;
 
 const ENVOY: &str = ".envoy.service.ratelimit.v3";
+/// `FieldDescriptorProto.Type.TYPE_BYTES`.
+const TYPE_BYTES: i32 = 12;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
@@ -21,6 +23,19 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .extern_path(ENVOY, "crate::proto")
         .compile_fds(files)?;
     // What was left out there has an empty file, and gets its own here.
-    configure().compile_fds(protox::compile(["rls.proto"], ["proto"])?)?;
+    let mut envoy = protox::compile(["rls.proto"], ["proto"])?;
+    // Envoy sends header values that are not UTF-8. A `String` would fail the call, and Envoy would then allow the request.
+    // Reflection still reports a string, so that grpcurl takes plain text.
+    let messages = envoy
+        .file
+        .iter_mut()
+        .flat_map(|file| &mut file.message_type);
+    let value = messages
+        .flat_map(|message| &mut message.nested_type)
+        .filter(|message| message.name() == "Entry")
+        .flat_map(|entry| &mut entry.field)
+        .find(|field| field.name() == "value");
+    value.ok_or("rls.proto has no Entry.value")?.r#type = Some(TYPE_BYTES);
+    configure().compile_fds(envoy)?;
     Ok(())
 }

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::{DEADLINE, sh};
+use super::{DEADLINE, remaining, sh};
 use crate::turn::turn;
 
 const CONFIGURATION: &str = include_str!("testdata/envoy.yaml");
@@ -60,7 +60,12 @@ fn python(folder: &str, program: &str, argument: &str) -> Result<String> {
 
 /// The status and the headers of a request of this user; none while Envoy does not listen.
 fn ask(user: &str) -> Result<(String, Vec<(String, String)>)> {
-    let said = sh(&format!("curl -sS -i -H 'x-user: {user}' {SHOP}"))?;
+    get(SHOP, user)
+}
+
+/// The status and the headers of a response. The shell expands `user`.
+fn get(url: &str, user: &str) -> Result<(String, Vec<(String, String)>)> {
+    let said = sh(&format!(r#"curl -sS -i -H "x-user: {user}" {url}"#))?;
     let mut lines = said.lines().map(str::trim);
     let status = lines.next().and_then(|line| line.split(' ').nth(1));
     let status = status.context("a status")?.to_owned();
@@ -124,5 +129,62 @@ fn an_envoy_lets_through_what_the_rules_allow() -> Result<()> {
     }
     let ended = up.stop(Signal::TERM, DEADLINE)?;
     ensure!(ended.success(), "{ended}");
+    Ok(())
+}
+
+#[test]
+fn token_budgets_shared_counters_subnets_and_odd_headers_are_limited() -> Result<()> {
+    let (_turn, folder) = (turn(), tempfile::tempdir()?);
+    let subnet = json!({ "key": "masked_remote_address", "network": "127.0.0.0/8" });
+    let rules = json!([
+        { "name": "tokens", "by": ["tokens"], "limit": 1000, "unit": "Hour", "overdraft": true },
+        { "name": "group", "by": ["group"], "limit": 2, "unit": "Hour" },
+        { "name": "trial", "by": ["group"], "limit": 9, "mode": "Shadow", "replaces": ["group"] },
+        { "name": "subnet", "when": [subnet], "limit": 2, "unit": "Hour" },
+        { "name": "user", "by": ["user"], "limit": 2, "unit": "Minute", "every": 10 },
+    ]);
+    let spec = json!({ "responseHeaders": true, "rules": rules });
+    let up = super::start(folder.path(), &spec)?;
+    let member = up.members()?.remove(0).address;
+    let _running = start(folder.path(), &member.to_string())?;
+    up.wait("Envoy serves the upstream", DEADLINE, || {
+        Ok(sh(&format!("curl -sS {SHOP}"))? == "open\n")
+    })?;
+    let url = |path: &str| SHOP.replace("shop.txt", path);
+
+    // Envoy sends each charge after the response, so the test waits for it.
+    for at_most in [500, 0] {
+        ensure!(get(&url("tokens"), "ann")?.0 == "200");
+        up.wait("the tokens are charged", DEADLINE, || {
+            let left = remaining(&format!("http://{member}:8081"), "tokens", "ann")?;
+            Ok(left.is_some_and(|left| left <= at_most))
+        })?;
+    }
+    ensure!(get(&url("tokens"), "ann")?.0 == "429");
+
+    for (path, user) in [
+        ("group", "ann"),
+        ("masked", "ann"),
+        ("shop.txt", r"$(printf 'a\377')"),
+        ("shop.txt", r"$(printf 'a\376')"),
+    ] {
+        let statuses = (0..3).map(|_| Ok(get(&url(path), user)?.0));
+        let statuses = statuses.collect::<Result<Vec<_>>>()?;
+        ensure!(
+            statuses == ["200", "200", "429"],
+            "{path} {user}: {statuses:?}"
+        );
+    }
+
+    // Two descriptors with this value exceed `maxRequestBytes`. A failed call would give 500 here, and 200 by default.
+    let (status, _) = get(&url("group"), &"x".repeat(40_000))?;
+    ensure!(status == "429", "an oversized request: {status}");
+
+    let (_, headers) = ask("bob")?;
+    let limit = (
+        "x-ratelimit-limit".to_owned(),
+        r#"2, 2;w=600;name="user""#.to_owned(),
+    );
+    ensure!(headers.contains(&limit), "{headers:?}");
     Ok(())
 }

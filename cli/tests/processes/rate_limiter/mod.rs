@@ -4,6 +4,7 @@ mod clients;
 mod envoy;
 mod faults;
 mod peers;
+mod rule_edits;
 
 use std::path::Path;
 use std::process::Command;
@@ -37,6 +38,17 @@ fn written(folder: &Path, spec: &Value) -> Result<String> {
     let file = folder.join("resource.yaml");
     std::fs::write(&file, resource.to_string())?;
     Ok(file.display().to_string())
+}
+
+/// The remaining quota under the first matching rule. `None` if the counter's owner did not answer.
+fn remaining(endpoint: &str, key: &str, value: &str) -> Result<Option<u64>> {
+    let check = json!({ "descriptor": { key: value } });
+    let line = format!("curl -sS --data '{check}' {endpoint}/api/v1/explain");
+    let response: Value = serde_json::from_str(&sh(&line)?)?;
+    let rule = &response["rules"][0];
+    Ok(rule["remaining"]
+        .as_u64()
+        .filter(|_| rule["onPartition"].is_null()))
 }
 
 /// A limiter with this spec, which serves.

@@ -121,6 +121,8 @@ impl Swarm {
             by: by.iter().map(|key| (*key).to_owned()).collect(),
             by_network: None,
             effect,
+            overdraft: false,
+            original_limit: None,
             replaces: Vec::new(),
             sharing: self.sharing,
             on_partition: self.on_partition,

@@ -47,7 +47,12 @@ pub struct RateLimitRule {
     /// What becomes of requests that are too many.
     #[serde(default)]
     pub mode: RateLimitMode,
-    /// The names of rules that do not hold where this one does, as the general one for a customer who has his own.
+    /// Records every charge, even one that exceeds the remaining quota or belongs to a refused request. Use it for costs that are
+    /// reported after the response, such as LLM tokens. Requests are then refused until the debt has expired or been refilled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overdraft: bool,
+    /// The names of rules that do not apply where this one does, such as the general rule for a customer with a custom limit. A
+    /// `Shadow` rule replaces only other `Shadow` rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 63)))]
     pub replaces: Vec<String>,
@@ -84,7 +89,7 @@ pub struct RateLimitCondition {
     /// Which key, as `path`.
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
-    /// Its value is this.
+    /// Its value is exactly this. `*` is not a wildcard: use `prefix`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub value: Option<String>,
@@ -92,7 +97,7 @@ pub struct RateLimitCondition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub prefix: Option<String>,
-    /// Its value is an address of this network, as `10.0.0.0/8`.
+    /// Its value is an address or a subnet within this network, such as `10.0.0.0/8`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub network: Option<String>,

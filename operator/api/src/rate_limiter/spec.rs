@@ -100,7 +100,7 @@ pub struct RateLimiterSpec {
     #[serde(default = "default_storage")]
     pub storage: Storage,
     /// Who is limited, and how; without this, each address (`remote_address`) to 100 requests a second. Members take changes in
-    /// while they run, all of them or none, and rules that stay as they are keep what they counted.
+    /// while they run, all of them or none, and a rule keeps its usage when its `limit` or `burst` changes.
     #[serde(default = "default_rules")]
     #[schemars(length(max = 1000))]
     pub rules: Vec<RateLimitRule>,
@@ -223,6 +223,7 @@ fn default_rules() -> Vec<RateLimitRule> {
         burst: None,
         algorithm: RateLimitAlgorithm::TokenBucket,
         mode: RateLimitMode::Enforce,
+        overdraft: false,
         replaces: vec![],
         sharing: RateLimitSharing::Owner,
         on_partition: RateLimitOnPartition::Local,

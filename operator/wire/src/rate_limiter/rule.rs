@@ -44,6 +44,9 @@ pub struct Rule {
     /// What becomes of those that are too many.
     #[serde(default)]
     pub mode: Mode,
+    /// Whether a charge above the remaining quota is recorded. Omitted when false: older members refuse unknown keys.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overdraft: bool,
     /// The names of rules that do not hold where this one does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
@@ -207,6 +210,7 @@ pub fn faults(rules: &[Rule]) -> Vec<RuleFault> {
         }
         rule.judge_limit(&mut add);
         rule.judge_network(&mut add);
+        rule.validate_overdraft(&mut add);
         for (number, condition) in rule.when.iter().enumerate() {
             if let Some(message) = condition.fault() {
                 add(&format!("when[{number}]"), message);
@@ -226,6 +230,18 @@ fn is_name(text: &str) -> bool {
 }
 
 impl Rule {
+    fn validate_overdraft(&self, add: &mut impl FnMut(&str, &str)) {
+        if self.overdraft && self.mode == Mode::Unlimited {
+            add("overdraft", "must be left out where mode is Unlimited");
+        }
+        if self.overdraft && self.sharing == Sharing::Lease {
+            add(
+                "sharing",
+                "must be Owner or Gossip with overdraft: a member that holds a lease would not see the debt",
+            );
+        }
+    }
+
     fn judge_network(&self, add: &mut impl FnMut(&str, &str)) {
         let Some(network) = &self.by_network else {
             return;
@@ -324,7 +340,19 @@ mod tests {
     #[test]
     fn what_is_wrong_with_rules_is_told_by_its_place() {
         let network = |network: &str| json!({ "key": "a", "network": network });
-        let table: [(Value, &[&str]); 19] = [
+        let table: [(Value, &[&str]); 22] = [
+            (
+                json!({ "name": "a", "limit": 1, "overdraft": true, "sharing": "Gossip" }),
+                &[],
+            ),
+            (
+                json!({ "name": "a", "limit": 1, "overdraft": true, "sharing": "Lease" }),
+                &["sharing"],
+            ),
+            (
+                json!({ "name": "a", "mode": "Unlimited", "overdraft": true }),
+                &["overdraft"],
+            ),
             (
                 json!({ "name": "a", "limit": 1, "by": ["a"], "byNetwork": { "key": "a", "ipv4": 32, "ipv6": 128 } }),
                 &[],

@@ -56,6 +56,8 @@ fn rule(at: usize) -> Rule {
         by: vec!["remote_address".into()],
         by_network: None,
         effect: Effect::Limit(Quota::new(Algorithm::TokenBucket, 100, Unit::Second)),
+        overdraft: false,
+        original_limit: None,
         replaces: vec![],
         sharing: Sharing::Owner,
         on_partition: OnPartition::Local,

@@ -106,6 +106,8 @@ pub enum Act {
     Take,
     /// Gives back what was taken for nothing.
     GiveBack,
+    /// Takes unconditionally, even beyond the limit. See [`crate::Overdraft`].
+    Charge,
 }
 
 /// What is wanted of a decision.
@@ -273,7 +275,7 @@ impl Counters {
             let earlier = claims[..others].iter().zip(&findings).zip(&slots);
             let same = earlier.filter(|((_, finding), other)| **other == slot && finding.fits);
             let promised = same.fold(0_u32, |sum, ((claim, _), _)| match claim.act {
-                Act::Take => sum.saturating_add(claim.cost),
+                Act::Take | Act::Charge => sum.saturating_add(claim.cost),
                 Act::GiveBack => sum,
             });
             findings.push(match slot {
@@ -366,7 +368,7 @@ impl Counters {
         let remaining = count.free(quota, now);
         let remaining = remaining.saturating_sub(promised).saturating_sub(others);
         let cost = claim.cost.max(1);
-        let fits = claim.act == Act::GiveBack || cost <= remaining;
+        let fits = claim.act != Act::Take || cost <= remaining;
         let needed = cost.saturating_add(promised);
         let wait = match fits {
             true => Some(0),
@@ -397,6 +399,10 @@ impl Counters {
         match claim.act {
             Act::Take => count.take(quota, now, claim.cost, &mut self.room),
             Act::GiveBack => count.give_back(quota, claim.cost, &mut self.room),
+            Act::Charge => {
+                count.take(quota, now, claim.cost, &mut self.room);
+                finding.wait = count.wait(quota, now, claim.cost.min(quota.most()).max(1));
+            }
         }
         let fresh_at = count.fresh_at(quota);
         finding.remaining = count.free(quota, now).saturating_sub(others);

@@ -223,7 +223,7 @@ impl Gossip {
         let found = seen.iter().zip(claims).zip(decision.findings);
         let found = found.map(|((seen, claim), finding)| {
             // What is given back the others go on counting: they refuse early, never late.
-            if is_taken && finding.fits && claim.act == Act::Take {
+            if is_taken && finding.fits && claim.act != Act::GiveBack {
                 self.took(Amount {
                     key: claim.key,
                     root: claim.root,

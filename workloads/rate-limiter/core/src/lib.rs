@@ -14,6 +14,7 @@ pub mod gossip;
 pub mod lease;
 #[cfg(test)]
 mod network;
+mod overdraft;
 mod planted;
 mod quota;
 pub mod ring;
@@ -29,10 +30,11 @@ pub use counters::{
     Purpose, Sharing, Source,
 };
 pub use ipnet::IpNet;
+pub use overdraft::Overdraft;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quota::{Algorithm, Quota};
-pub use rules::{Ask, Condition, Effect, Network, Rule, Rules, Test};
+pub use rules::{Ask, Condition, Effect, Network, OriginalLimit, RequestClaims, Rule, Rules, Test};
 pub use window::{Unit, Window};
 
 /// Microseconds since the epoch, or of a length of time. Whoever hands them in takes the time of day once and counts on by

@@ -13,6 +13,7 @@ use crate::limiter::Limiter;
 use crate::metadata;
 use crate::proto;
 
+use proto::rate_limit_descriptor::{Entry, RateLimitOverride};
 use proto::rate_limit_response::{Code, DescriptorStatus, RateLimit};
 
 /// Where its method is.
@@ -46,19 +47,38 @@ impl Envoy {
             _ if limits().any(|limit| unit(limit.unit()).is_none()) => {
                 "limit.unit must be SECOND, MINUTE, HOUR, DAY, WEEK, MONTH or YEAR"
             }
+            _ if limits().any(|limit| multiplier(limit).is_none()) => {
+                "limit.unit_multiplier must be at least 1"
+            }
             1..=MOST if descriptors.iter().all(|it| it.entries.len() <= MOST) => return Ok(()),
             _ => "there may be 64 descriptors, of 64 entries each",
         };
         Err(Status::invalid_argument(words))
     }
 
+    /// The response to a request above `max-request-bytes`. A client can cause one with a long header, and after an error Envoy
+    /// would let it pass.
+    pub fn refuse_oversized() -> proto::RateLimitResponse {
+        proto::RateLimitResponse {
+            overall_code: Code::OverLimit.into(),
+            ..proto::RateLimitResponse::default()
+        }
+    }
+
     /// Answers a request that was checked.
     pub async fn answer(&self, request: &proto::RateLimitRequest) -> proto::RateLimitResponse {
-        let entries = request.descriptors.iter().map(|descriptor| {
-            let entries = descriptor.entries.iter();
-            entries.map(|entry| (entry.key.as_str(), entry.value.as_str()))
-        });
-        let entries: Vec<Vec<_>> = entries.map(Iterator::collect).collect();
+        let values = request.descriptors.iter().flat_map(|it| &it.entries);
+        let values: Vec<_> = values.map(Entry::text).collect();
+        let mut values = values.iter();
+        let mut entries = Vec::<Vec<_>>::with_capacity(request.descriptors.len());
+        for descriptor in &request.descriptors {
+            let pairs = descriptor.entries.iter().zip(&mut values);
+            entries.push(
+                pairs
+                    .map(|(entry, value)| (entry.key.as_str(), &**value))
+                    .collect(),
+            );
+        }
         let descriptors = request.descriptors.iter().zip(&entries);
         let asks = descriptors.map(|(descriptor, entries)| ask(request, descriptor, entries));
         let asks: Vec<_> = asks.collect();
@@ -85,9 +105,16 @@ fn ask<'a>(
     entries: &'a [(&'a str, &'a str)],
 ) -> Ask<'a> {
     let own = descriptor.limit.as_ref().and_then(|limit| {
+        let window = Window {
+            count: multiplier(limit)?,
+            unit: unit(limit.unit())?,
+        };
         // As the service that Envoy's makers wrote counts them.
-        let quota = |unit| Quota::new(Algorithm::FixedWindow, limit.requests_per_unit, unit);
-        unit(limit.unit()).map(quota)
+        Some(Quota::new(
+            Algorithm::FixedWindow,
+            limit.requests_per_unit,
+            window,
+        ))
     });
     let cost = match &descriptor.hits_addend {
         Some(hits) => u32::try_from(hits.value).unwrap_or(u32::MAX),
@@ -108,8 +135,8 @@ fn ask<'a>(
 /// A status for each of so many descriptors: what the counter said that refuses it, or that is nearest to.
 fn statuses(judgement: &Judgement, count: usize) -> Vec<DescriptorStatus> {
     let mut tightest: Vec<Option<Said<'_>>> = vec![None; count];
-    for said in judgement.said() {
-        let known = &mut tightest[said.claim.ask];
+    for (descriptor, said) in judgement.by_descriptor() {
+        let known = &mut tightest[descriptor];
         if known
             .as_ref()
             .is_none_or(|known| said.tightness() < known.tightness())
@@ -134,12 +161,14 @@ fn status(said: Option<&Said<'_>>) -> DescriptorStatus {
             false => Code::Ok,
         },
     );
+    let count = quota.window.count.get();
     let reset = seconds(Duration::from_micros(said.finding.fresh_in));
     DescriptorStatus {
         code: code.into(),
         current_limit: Some(RateLimit {
             requests_per_unit: quota.limit,
-            unit: told(quota.window).into(),
+            unit: proto_unit(quota.window.unit).into(),
+            unit_multiplier: (count > 1).then_some(proto::UInt32Value { value: count }),
             name: said.name.to_owned(),
         }),
         limit_remaining: said.finding.remaining,
@@ -176,10 +205,13 @@ fn unit(unit: proto::Unit) -> Option<Unit> {
     })
 }
 
-/// Envoy knows no ten seconds.
-fn told(window: Window) -> proto::Unit {
-    match window.unit {
-        _ if window.count > NonZeroU32::MIN => proto::Unit::UnknownUnit,
+/// The number of units in an override's window. `None` if it is zero.
+fn multiplier(limit: &RateLimitOverride) -> Option<NonZeroU32> {
+    NonZeroU32::new(limit.unit_multiplier.as_ref().map_or(1, |it| it.value))
+}
+
+fn proto_unit(unit: Unit) -> proto::Unit {
+    match unit {
         Unit::Second => proto::Unit::Second,
         Unit::Minute => proto::Unit::Minute,
         Unit::Hour => proto::Unit::Hour,

@@ -19,7 +19,7 @@ use tonic_reflection::server::Builder;
 
 use crate::batch;
 use crate::envoy::{self, Envoy};
-use crate::unary::{Unary, reply};
+use crate::unary::{ReadError, Unary, reply};
 
 /// Messages and methods of Envoy's service, and of ours.
 const LIMITS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/services.bin"));
@@ -49,7 +49,10 @@ pub fn limits(envoy: Envoy, admission: Arc<Admission>, max_request_bytes: usize)
 async fn one(State(shared): State<Arc<(Envoy, Unary)>>, held: Held, body: Body) -> Response {
     let (envoy, unary) = &*shared;
     let answer = async {
-        let request = unary.read(&held, body).await?;
+        let request = match unary.read(&held, body).await {
+            Err(ReadError::TooLong) => return Ok(Envoy::refuse_oversized()),
+            request => request?,
+        };
         Envoy::check(&request)?;
         Ok(envoy.answer(&request).await)
     };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_rate_limiter_core::{Claim, Decision, Finding};
+use quorate_rate_limiter_core::{Claim, Decision, Finding, RequestClaims};
 
 use crate::rulebook::Page;
 use crate::rules::OWN;
@@ -14,7 +14,7 @@ const UNTIL_ROOM: Duration = Duration::from_secs(1);
 /// A decision, and what it was made of.
 pub struct Judgement {
     page: Arc<Page>,
-    claims: Vec<Claim>,
+    request: RequestClaims,
     decision: Decision,
 }
 
@@ -52,10 +52,10 @@ impl Said<'_> {
 
 impl Judgement {
     /// Of these claims by these rules.
-    pub fn new(page: Arc<Page>, claims: Vec<Claim>, decision: Decision) -> Self {
+    pub fn new(page: Arc<Page>, request: RequestClaims, decision: Decision) -> Self {
         Self {
             page,
-            claims,
+            request,
             decision,
         }
     }
@@ -67,12 +67,25 @@ impl Judgement {
 
     /// What each counter said, in the order of the asks and of the rules.
     pub fn said(&self) -> impl Iterator<Item = Said<'_>> {
-        let said = self.claims.iter().zip(&self.decision.findings);
-        said.map(move |(claim, finding)| Said {
+        (0..self.request.claims.len()).map(|index| self.said_at(index))
+    }
+
+    /// Each result with the index of its descriptor. A result that several descriptors share is repeated for each.
+    pub fn by_descriptor(&self) -> impl Iterator<Item = (usize, Said<'_>)> {
+        let duplicates = self.request.duplicates.iter();
+        let duplicates = duplicates.map(|(descriptor, index)| (*descriptor, self.said_at(*index)));
+        self.said()
+            .map(|said| (said.claim.ask, said))
+            .chain(duplicates)
+    }
+
+    fn said_at(&self, index: usize) -> Said<'_> {
+        let claim = &self.request.claims[index];
+        Said {
             name: self.name(claim),
             claim,
-            finding,
-        })
+            finding: &self.decision.findings[index],
+        }
     }
 
     fn name(&self, claim: &Claim) -> &str {

@@ -23,6 +23,7 @@ mod proto;
 mod redis;
 mod rulebook;
 mod rules;
+mod rules_record;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -42,7 +43,7 @@ const KIND: &str = "RateLimiter";
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The highest feature level that this build knows (DESIGN, section 4).
-const FEATURE_LEVEL: u32 = 1;
+const FEATURE_LEVEL: u32 = quorate_rate_limiter_core::ring::RULES_V2_LEVEL;
 
 /// Runs a member, as the command line says.
 pub fn start() -> ExitCode {

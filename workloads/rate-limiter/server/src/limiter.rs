@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_rate_limiter_core::{Ask, Claim, Purpose};
+use quorate_rate_limiter_core::{Ask, Claim, Decision, Overdraft, Purpose};
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
 use crate::judgement::Judgement;
@@ -49,15 +49,14 @@ impl Limiter {
     /// Decides on all parts of a request at once.
     pub async fn judge(&self, asks: &[Ask<'_>], purpose: Purpose) -> Judgement {
         let page = self.rulebook.page();
-        let mut claims = Vec::with_capacity(asks.len());
-        for (at, ask) in asks.iter().enumerate() {
-            page.rules.claim(at, ask, &mut claims);
-        }
-        let decision = match &self.peers {
-            Some(peers) => peers.decide(&claims, purpose).await,
-            None => self.ledger.decide(&claims, purpose),
-        };
+        let request = page.rules.claims(asks);
+        let claims = &request.claims;
+        let mut decision = self.decide(claims, purpose).await;
         if purpose == Purpose::Decide {
+            if let Some(overdraft) = Overdraft::of(&page.rules, claims, &decision) {
+                let charged = self.decide(overdraft.charges(), purpose).await;
+                overdraft.update(&mut decision, &charged);
+            }
             let counter = match decision.is_allowed {
                 true => &self.allowed,
                 false => &self.refused,
@@ -66,7 +65,14 @@ impl Limiter {
             let said = claims.iter().zip(&decision.findings);
             said.for_each(|(claim, finding)| self.metrics.count(&page.tally, claim, finding));
         }
-        Judgement::new(page, claims, decision)
+        Judgement::new(page, request, decision)
+    }
+
+    async fn decide(&self, claims: &[Claim], purpose: Purpose) -> Decision {
+        match &self.peers {
+            Some(peers) => peers.decide(claims, purpose).await,
+            None => self.ledger.decide(claims, purpose),
+        }
     }
 
     /// Whose a claim's counter is, of several members that keep one limit.

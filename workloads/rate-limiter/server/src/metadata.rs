@@ -43,7 +43,7 @@ pub fn of(request: &RateLimitRequest) -> Struct {
 
 fn descriptor(descriptor: &RateLimitDescriptor) -> Struct {
     let entries = descriptor.entries.iter();
-    let entries = entries.map(|entry| Kind::StringValue(format!("{}={}", entry.key, entry.value)));
+    let entries = entries.map(|entry| Kind::StringValue(format!("{}={}", entry.key, entry.text())));
     let hits = descriptor.hits_addend.as_ref();
     fields([
         ("entries", Some(list(entries))),
@@ -57,5 +57,8 @@ fn descriptor(descriptor: &RateLimitDescriptor) -> Struct {
 
 fn limit(limit: &RateLimitOverride) -> Kind {
     let (count, unit) = (limit.requests_per_unit, limit.unit().as_str_name());
-    Kind::StringValue(format!("requests_per_unit:{count} unit:{unit}"))
+    let multiplier = limit.unit_multiplier.as_ref();
+    let multiplier = multiplier.map(|it| format!(" unit_multiplier:{{value:{}}}", it.value));
+    let multiplier = multiplier.unwrap_or_default();
+    Kind::StringValue(format!("requests_per_unit:{count} unit:{unit}{multiplier}"))
 }

@@ -2,15 +2,17 @@
 //! decided on by those that held when it came.
 
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use anyhow::Context;
 use quorate_node::live_file::LiveFile;
+use quorate_rate_limiter_core::ring::{Command, RULES_V2_LEVEL};
 use quorate_rate_limiter_core::{Rules, Sharing};
 use quorate_wire::rate_limiter::RuleSet;
 
 use crate::metrics::{Metrics, Tally};
-use crate::rules::compiled;
+use crate::rules_record::RulesRecord;
 
 /// See the module.
 pub struct Rulebook {
@@ -20,6 +22,8 @@ pub struct Rulebook {
     page: RwLock<Arc<Page>>,
     /// What the file says, which the others may not have yet.
     given: Mutex<RuleSet>,
+    /// Whether the page came from the group. Until then it is the file's, which lacks the original limits.
+    is_from_group: AtomicBool,
     problem: Mutex<Option<String>>,
 }
 
@@ -33,6 +37,8 @@ pub struct Page {
     pub has_gossip: bool,
     /// What they decided.
     pub tally: Tally,
+    /// What it was compiled from.
+    record: RulesRecord,
 }
 
 /// Reads the file when the member starts; without one there are no rules.
@@ -68,12 +74,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Rulebook {
     /// Begins with these.
     pub fn new(set: RuleSet, secret: (u64, u64), metrics: Metrics) -> Self {
-        let page = page(&set, secret, &metrics);
+        let page = page(set.clone().into(), secret, &metrics);
         Self {
             secret,
             metrics,
             page: RwLock::new(Arc::new(page)),
             given: Mutex::new(set),
+            is_from_group: AtomicBool::new(false),
             problem: Mutex::default(),
         }
     }
@@ -88,16 +95,22 @@ impl Rulebook {
     pub fn adopt(&self, set: RuleSet) {
         self.complain("");
         let before = self.page();
-        if set.version <= before.version {
+        if set.version > before.version {
+            self.install(before.record.edited(set));
+        }
+    }
+
+    fn install(&self, record: RulesRecord) {
+        let before = self.page();
+        if record == before.record {
             return;
         }
-        let next = page(&set, self.secret, &self.metrics);
-        let names = before.rules.names();
-        self.metrics
-            .forget(names.filter(|name| set.rules.iter().all(|rule| rule.name != *name)));
+        let next = page(record, self.secret, &self.metrics);
+        let is_gone = |name: &&str| next.rules.names().all(|other| other != *name);
+        self.metrics.forget(before.rules.names().filter(is_gone));
         tracing::info!(
-            version = set.version,
-            rules = set.rules.len(),
+            version = next.version,
+            rules = next.rules.len(),
             "other rules hold"
         );
         *self.page.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
@@ -109,18 +122,33 @@ impl Rulebook {
         *lock(&self.given) = set;
     }
 
-    /// Takes in what the members have agreed on. What they are to agree on now is left, where this one knows later rules.
-    pub fn agree(&self, agreed: Option<(u64, &[u8])>) -> Option<RuleSet> {
-        if let Some((version, text)) = agreed.filter(|(version, _)| *version > self.page().version)
+    /// Installs the group's rules. Returns the command to propose if the file has newer ones that the group's feature `level`
+    /// permits.
+    pub fn agree(&self, agreed: Option<(u64, &[u8])>, level: u32) -> Option<Command> {
+        if let Some((version, text)) = agreed
+            && (version > self.page().version || !self.is_from_group.load(Ordering::Relaxed))
         {
-            match RuleSet::read(&String::from_utf8_lossy(text)) {
-                Ok(set) => self.adopt(RuleSet { version, ..set }),
+            match RulesRecord::decode(version, text) {
+                Ok(record) => {
+                    self.complain("");
+                    self.install(record);
+                    self.is_from_group.store(true, Ordering::Relaxed);
+                }
                 Err(error) => self.complain(&format!("those of the other members: {error}")),
             }
         }
         let given = lock(&self.given);
-        let is_news = agreed.is_none_or(|(version, _)| version < given.version);
-        is_news.then(|| given.clone())
+        if agreed.is_some_and(|(version, _)| version >= given.version) {
+            return None;
+        }
+        let current = &self.page().record;
+        // `level` may lag behind the stored record.
+        if level >= RULES_V2_LEVEL || agreed.is_some() && current.is_v2() {
+            return Some(current.edited(given.clone()).command());
+        }
+        // Older members may still run. They derive keys from the current limit, and cannot record an overdraft.
+        let record = RulesRecord::from(given.clone());
+        (!record.is_v2()).then(|| record.command())
     }
 
     /// Why the member goes by earlier rules than it should.
@@ -143,12 +171,13 @@ impl Rulebook {
     }
 }
 
-fn page(set: &RuleSet, secret: (u64, u64), metrics: &Metrics) -> Page {
-    let rules = compiled(&set.rules);
+fn page(record: RulesRecord, secret: (u64, u64), metrics: &Metrics) -> Page {
+    let rules = record.compile();
     Page {
-        version: set.version,
+        version: record.version,
         has_gossip: rules.iter().any(|rule| rule.sharing == Sharing::Gossip),
         tally: metrics.tally(&rules),
         rules: Rules::new(rules, secret),
+        record,
     }
 }

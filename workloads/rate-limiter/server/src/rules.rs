@@ -30,6 +30,8 @@ fn rule(rule: &Rule) -> core::Rule {
             Mode::Shadow => core::Effect::Shadow(quota),
             Mode::Unlimited => core::Effect::Unlimited,
         },
+        overdraft: rule.overdraft,
+        original_limit: None,
         replaces: rule.replaces.clone(),
         sharing: match rule.sharing {
             Sharing::Owner => core::Sharing::Owner,

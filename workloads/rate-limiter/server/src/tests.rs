@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::body::{Body, to_bytes};
 use prometheus::Registry;
 use prost::Message;
+use quorate_rate_limiter_core::ring::Command;
 use quorate_resp::{Limits, Parser};
 use quorate_wire::rate_limiter::RuleSet;
 use serde_json::{Value, json};
@@ -17,7 +18,9 @@ use crate::limiter::Limiter;
 use crate::metrics::Metrics;
 use crate::proto::rate_limit_descriptor::{Entry, RateLimitOverride};
 use crate::proto::rate_limit_response::Code;
-use crate::proto::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse, UInt64Value, Unit};
+use crate::proto::{
+    RateLimitDescriptor, RateLimitRequest, RateLimitResponse, UInt32Value, UInt64Value, Unit,
+};
 use crate::redis::commands::Session;
 use crate::rulebook::Rulebook;
 
@@ -36,9 +39,13 @@ fn rules(version: u64, rules: &str) -> RuleSet {
 }
 
 fn limiter_and_rules() -> (Arc<Limiter>, Arc<Rulebook>) {
+    limiter_with(rules(1, RULES))
+}
+
+fn limiter_with(set: RuleSet) -> (Arc<Limiter>, Arc<Rulebook>) {
     let metrics = Metrics::new(&Registry::new()).unwrap();
     let ledger = (Arc::new(Ledger::new(1000)), 1000);
-    let rulebook = Rulebook::new(rules(1, RULES), (1, 2), metrics.clone());
+    let rulebook = Rulebook::new(set, (1, 2), metrics.clone());
     let rulebook = Arc::new(rulebook);
     let limiter = Limiter::new(Arc::clone(&rulebook), ledger, None, metrics);
     (Arc::new(limiter), rulebook)
@@ -159,19 +166,24 @@ async fn rules_change_while_requests_come_and_those_that_stay_count_on() {
 #[test]
 fn the_members_agree_on_the_latest_rules_that_any_of_them_has() {
     let (_, rulebook) = limiter_and_rules();
-    assert_eq!(rulebook.agree(None), Some(rules(1, RULES)));
-    let text = |set: &RuleSet| serde_json::to_vec(set).unwrap();
-    assert_eq!(rulebook.agree(Some((1, &text(&rules(1, RULES))))), None);
+    let text = |set: &RuleSet| serde_json::to_string(set).unwrap();
+    let command = |version| {
+        let text = text(&rules(version, RULES));
+        Some(Command::Rules { version, text })
+    };
+    let agree = |set: RuleSet| rulebook.agree(Some((set.version, text(&set).as_bytes())), 1);
+    assert_eq!(rulebook.agree(None, 1), command(1));
+    assert_eq!(agree(rules(1, RULES)), None);
     // Another has later ones, which hold here too.
-    assert_eq!(rulebook.agree(Some((3, &text(&rules(3, "[]"))))), None);
+    assert_eq!(agree(rules(3, "[]")), None);
     assert_eq!(rulebook.page().version, 3);
     // What the file says holds when all have it.
     rulebook.give(rules(4, RULES));
-    assert_eq!(rulebook.agree(Some((3, b""))), Some(rules(4, RULES)));
+    assert_eq!(rulebook.agree(Some((3, b"")), 1), command(4));
     assert_eq!(rulebook.page().version, 3);
     // Rules of a later version than this one's program.
     assert_eq!(
-        rulebook.agree(Some((5, br#"{"version": 5, "rules": [{}]}"#))),
+        rulebook.agree(Some((5, br#"{"version": 5, "rules": [{}]}"#)), 1),
         None
     );
     assert_eq!(
@@ -292,6 +304,7 @@ async fn envoy_may_bring_a_limit_a_cost_and_hits_that_it_gives_back() {
         limit: Some(RateLimitOverride {
             requests_per_unit: 5,
             unit: Unit::Year.into(),
+            unit_multiplier: None,
         }),
         hits_addend: Some(UInt64Value { value: hits }),
         is_negative_hits,
@@ -379,4 +392,107 @@ async fn redis_clients_say_the_password_first() {
             assert!(output.starts_with(begins), "{way}, {line}: {output}");
         }
     }
+}
+
+fn monthly(version: u64, limit: u32) -> RuleSet {
+    let rule = json!([{ "name": "monthly", "limit": limit, "unit": "Month" }]);
+    rules(version, &rule.to_string())
+}
+
+#[tokio::test]
+async fn editing_a_limit_keeps_the_usage() {
+    let (limiter, rulebook) = limiter_with(monthly(1, 10));
+    for (version, limit, expected) in [(1, 10, 10), (2, 5, 0), (3, 20, 10), (4, 10, 0)] {
+        rulebook.adopt(monthly(version, limit));
+        let checks = json!({ "checks": vec![json!({}); 30] });
+        let (_, _, body) = post(&limiter, "/api/v1/check:batch", checks).await;
+        let results = body["results"].as_array().unwrap().iter();
+        let allowed = results.filter(|it| it["allowed"] == true).count();
+        assert_eq!(allowed, expected, "limit {limit}");
+    }
+}
+
+#[test]
+fn a_member_that_starts_after_an_edit_gets_the_counter_keys_from_the_group() {
+    let key = |rulebook: &Rulebook| {
+        let ask = quorate_rate_limiter_core::Ask {
+            domain: "",
+            entries: &[],
+            cost: 1,
+            act: quorate_rate_limiter_core::Act::Take,
+            own: None,
+        };
+        rulebook.page().rules.claims(&[ask]).claims[0].key
+    };
+    let original = key(&limiter_with(monthly(1, 10)).1);
+    let mut stored = (1, serde_json::to_string(&monthly(1, 10)).unwrap());
+    for (next, limit) in [(2, 20), (3, 5)] {
+        // Each member starts with the edited file, and knows no earlier limit.
+        let [proposer, other] = [(); 2].map(|()| limiter_with(monthly(next, limit)).1);
+        let command = proposer.agree(Some((stored.0, stored.1.as_bytes())), 2);
+        let Some(Command::RulesV2 { version, text }) = command else {
+            unreachable!("{command:?}");
+        };
+        stored = (version, text);
+        for rulebook in [proposer, other] {
+            assert_eq!(
+                rulebook.agree(Some((version, stored.1.as_bytes())), 2),
+                None
+            );
+            assert_eq!((rulebook.page().version, key(&rulebook)), (next, original));
+        }
+    }
+}
+
+#[test]
+fn a_group_at_level_1_stores_only_rules_that_older_members_can_read() {
+    let stored = serde_json::to_vec(&monthly(1, 10)).unwrap();
+    let propose = |set, level| limiter_with(set).1.agree(Some((1, &stored)), level);
+    let text = serde_json::to_string(&monthly(2, 20)).unwrap();
+    let plain = Command::Rules { version: 2, text };
+    assert_eq!(propose(monthly(2, 20), 1), Some(plain));
+    let overdraft = || rules(2, r#"[{"name": "a", "limit": 1, "overdraft": true}]"#);
+    assert_eq!(propose(overdraft(), 1), None);
+    assert_eq!(propose(overdraft(), 2).map(|it| it.level()), Some(2));
+}
+
+#[tokio::test]
+async fn descriptors_that_share_a_counter_are_charged_once_and_both_get_its_status() {
+    let limiter = limiter();
+    for (code, remaining) in [
+        (Code::Ok, 2),
+        (Code::Ok, 1),
+        (Code::Ok, 0),
+        (Code::OverLimit, 0),
+    ] {
+        let both = vec![
+            descriptor(&[("tenant", "t")]),
+            descriptor(&[("tenant", "t"), ("special", "s")]),
+        ];
+        let answer = ask(&limiter, "shop", both).await.unwrap();
+        let statuses = answer.statuses.iter();
+        let statuses: Vec<_> = statuses.map(|it| (it.code(), it.limit_remaining)).collect();
+        assert_eq!(statuses, [(code, remaining); 2]);
+    }
+}
+
+#[tokio::test]
+async fn an_override_may_span_several_units() {
+    let limiter = limiter();
+    let with = |value| {
+        vec![RateLimitDescriptor {
+            limit: Some(RateLimitOverride {
+                requests_per_unit: 5,
+                unit: Unit::Second.into(),
+                unit_multiplier: Some(UInt32Value { value }),
+            }),
+            ..descriptor(&[("tenant", "t")])
+        }]
+    };
+    let answer = ask(&limiter, "shop", with(10)).await.unwrap();
+    let limit = answer.statuses[0].current_limit.as_ref().unwrap();
+    let multiplier = limit.unit_multiplier.as_ref().map(|it| it.value);
+    assert_eq!((limit.unit(), multiplier), (Unit::Second, Some(10)));
+    let error = ask(&limiter, "shop", with(0)).await.unwrap_err();
+    assert!(error.contains("unit_multiplier"), "{error}");
 }

@@ -29,9 +29,39 @@ pub struct Unary {
     pub max_request_bytes: usize,
 }
 
+/// Why a request could not be read.
+#[derive(Debug)]
+pub enum ReadError {
+    /// The message exceeds `max-request-bytes`.
+    TooLong,
+    /// Any other failure.
+    Failed(Status),
+}
+
+impl From<Status> for ReadError {
+    fn from(status: Status) -> Self {
+        Self::Failed(status)
+    }
+}
+
+impl From<ReadError> for Status {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::TooLong => {
+                Self::resource_exhausted("the message is longer than max-request-bytes")
+            }
+            ReadError::Failed(status) => status,
+        }
+    }
+}
+
 impl Unary {
     /// The message of a request.
-    pub async fn read<M: Message + Default>(&self, held: &Held, body: Body) -> Result<M, Status> {
+    pub async fn read<M: Message + Default>(
+        &self,
+        held: &Held,
+        body: Body,
+    ) -> Result<M, ReadError> {
         let read = timeout(PATIENCE, self.message(held, body)).await;
         read.map_err(|_| Status::deadline_exceeded("the message came too slowly"))?
     }
@@ -40,7 +70,7 @@ impl Unary {
         &self,
         held: &Held,
         mut body: Body,
-    ) -> Result<M, Status> {
+    ) -> Result<M, ReadError> {
         let (mut bytes, mut admitted) = (Vec::new(), None);
         while let Some(Ok(frame)) = body.frame().await {
             bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
@@ -49,22 +79,23 @@ impl Unary {
             };
             let length = self.length(*prefix)?;
             if let Some(message) = rest.get(..length) {
-                return M::decode(message).map_err(|error| Status::internal(error.to_string()));
+                return M::decode(message)
+                    .map_err(|error| Status::internal(error.to_string()).into());
             }
             if admitted.is_none() {
                 admitted = Some(self.admit(held, length)?);
             }
         }
-        Err(Status::internal("the request ends before its message"))
+        Err(Status::internal("the request ends before its message").into())
     }
 
-    fn length(&self, [compressed, length @ ..]: [u8; PREFIX]) -> Result<usize, Status> {
+    fn length(&self, [compressed, length @ ..]: [u8; PREFIX]) -> Result<usize, ReadError> {
         match u32::from_be_bytes(length) as usize {
-            _ if compressed != 0 => Err(Status::unimplemented("send the message uncompressed")),
+            _ if compressed != 0 => {
+                Err(Status::unimplemented("send the message uncompressed").into())
+            }
             length if length <= self.max_request_bytes => Ok(length),
-            _ => Err(Status::resource_exhausted(
-                "the message is longer than max-request-bytes",
-            )),
+            _ => Err(ReadError::TooLong),
         }
     }
 
@@ -113,7 +144,7 @@ mod tests {
         let pieces = stream::iter(bytes.chunks(1).map(Ok::<_, Infallible>));
         let body = Body::from_stream(pieces.chain(stream::pending()));
         let read = unary.read(&Held::default(), body).await;
-        read.map_err(|status| status.code())
+        read.map_err(|error| Status::from(error).code())
     }
 
     fn unary() -> Unary {

@@ -8,11 +8,40 @@ static_resources:
               typed_config:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: shop
+                use_remote_address: true
                 route_config:
                   virtual_hosts:
                     - name: shop
                       domains: ["*"]
                       routes:
+                        - match: { prefix: /tokens }
+                          route: { cluster: upstream, prefix_rewrite: /shop.txt }
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                              rate_limits:
+                                - actions: [{ request_headers: { header_name: x-user, descriptor_key: tokens } }]
+                                  hits_addend: { number: 0 }
+                                - actions: [{ request_headers: { header_name: x-user, descriptor_key: tokens } }]
+                                  hits_addend: { number: 600 }
+                                  apply_on_stream_done: true
+                        - match: { prefix: /group }
+                          route: { cluster: upstream, prefix_rewrite: /shop.txt }
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                              rate_limits:
+                                - actions: [{ request_headers: { header_name: x-user, descriptor_key: group } }]
+                                - actions:
+                                    - { request_headers: { header_name: x-user, descriptor_key: group } }
+                                    - { generic_key: { descriptor_key: special, descriptor_value: vip } }
+                        - match: { prefix: /masked }
+                          route: { cluster: upstream, prefix_rewrite: /shop.txt }
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                              rate_limits:
+                                - actions: [{ masked_remote_address: { v4_prefix_mask_len: 24 } }]
                         - match: { prefix: / }
                           route:
                             cluster: upstream

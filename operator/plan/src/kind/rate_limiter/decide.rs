@@ -5,6 +5,7 @@ use quorate_api::{RateLimiter, RateLimiterMember, RateLimiterMode, RateLimiterSt
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
 use super::shape::{GROUP, RateLimiters};
+use super::warnings::literal_wildcard;
 use crate::group;
 use crate::pool::{self, Census, Member};
 use crate::{Decision, Desired, Observed};
@@ -19,9 +20,11 @@ pub(super) fn decide(
         RateLimiterMode::Standalone | RateLimiterMode::PerMember => None,
         RateLimiterMode::Cluster => Some(GROUP),
     };
-    group::decide(desired, observed, now, group, None, |status| {
+    let mut decision = group::decide(desired, observed, now, group, None, |status| {
         &mut status.group
-    })
+    });
+    decision.events.extend(literal_wildcard(&desired.resource));
+    decision
 }
 
 /// What the members are and say of themselves.

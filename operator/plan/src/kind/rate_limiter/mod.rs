@@ -7,6 +7,7 @@ mod example;
 mod shape;
 mod try_next;
 mod validate;
+mod warnings;
 
 use jiff::Timestamp;
 use quorate_api::{RateLimiter, RateLimiterMode, RateLimiterStatus, Status};

@@ -25,7 +25,7 @@ impl Machine {
 impl StateMachine for Machine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         match decode(&command)? {
-            Command::Rules { version, text } => {
+            Command::Rules { version, text } | Command::RulesV2 { version, text } => {
                 let known = rules_in(txn.get(RULES)?)?;
                 if known.is_none_or(|(known, _)| known < version) {
                     let stored = [&version.to_be_bytes()[..], text.as_bytes()].concat();
@@ -132,5 +132,8 @@ mod tests {
             assert_eq!(check_command(&Machine, &command, 0), Err(refused));
             assert_eq!(check_command(&Machine, &command, FIRST_LEVEL), Ok(1));
         }
+        let command = Bytes::from(r#"{"RulesV2":{"version":1,"text":""}}"#);
+        assert!(check_command(&Machine, &command, FIRST_LEVEL).is_err());
+        assert_eq!(check_command(&Machine, &command, 2), Ok(2));
     }
 }

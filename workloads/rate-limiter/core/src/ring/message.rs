@@ -13,6 +13,8 @@ pub(super) const KIND: u8 = 0;
 
 /// In the order of their numbers.
 const ON_PARTITION: [OnPartition; 3] = [OnPartition::Local, OnPartition::Deny, OnPartition::Allow];
+/// In wire order. Only rules with `overdraft` send `Charge`, and a group accepts those from feature level 2.
+const ACTS: [Act; 3] = [Act::Take, Act::GiveBack, Act::Charge];
 
 /// Claims on counters that the other decides on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +60,7 @@ impl Question {
             out.extend(claim.key.to_be_bytes());
             out.extend(claim.root.to_be_bytes());
             out.extend(claim.cost.to_be_bytes());
-            out.push(u8::from(claim.act == Act::GiveBack));
+            out.push(place(&ACTS, &claim.act));
             out.push(u8::from(claim.is_shadow));
             out.push(place(&ON_PARTITION, &claim.on_partition));
             put_quota(&mut out, &claim.quota);
@@ -102,7 +104,7 @@ fn claim(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
         key: u128::from_be_bytes(reader.bytes()?),
         root: reader.long()?,
         cost: reader.number()?,
-        act: reader.one_of(&[Act::Take, Act::GiveBack])?,
+        act: reader.one_of(&ACTS)?,
         is_shadow: reader.one_of(&[false, true])?,
         on_partition: reader.one_of(&ON_PARTITION)?,
         // Who asks sees to these.
@@ -209,7 +211,7 @@ mod tests {
                 any::<u128>(),
                 any::<u64>(),
                 any::<u32>(),
-                any::<bool>(),
+                0..ACTS.len(),
                 any::<bool>(),
             ),
             (
@@ -220,13 +222,13 @@ mod tests {
                 0..7_usize,
             ),
         );
-        let one = one.prop_map(|((key, root, cost, gives, is_shadow), quota)| Claim {
+        let one = one.prop_map(|((key, root, cost, act, is_shadow), quota)| Claim {
             ask: 0,
             rule: None,
             key,
             root,
             cost,
-            act: if gives { Act::GiveBack } else { Act::Take },
+            act: ACTS[act],
             is_shadow,
             sharing: Sharing::Owner,
             reserved: 0,

@@ -89,7 +89,17 @@ pub enum Command {
         /// All of them.
         text: String,
     },
+    /// Like `Rules`, for text that members of feature level 1 cannot read: `overdraft` or original limits.
+    RulesV2 {
+        /// Rises with every change of the rules.
+        version: u64,
+        /// All rules.
+        text: String,
+    },
 }
+
+/// The feature level of [`Command::RulesV2`].
+pub const RULES_V2_LEVEL: u32 = 2;
 
 impl Command {
     /// The feature level that the group must have reached before it accepts this. A new variant, field or meaning takes the
@@ -98,6 +108,7 @@ impl Command {
     pub fn level(&self) -> u32 {
         match self {
             Self::Join { .. } | Self::Leave(_) | Self::Rules { .. } => 1,
+            Self::RulesV2 { .. } => RULES_V2_LEVEL,
         }
     }
 }
@@ -189,7 +200,7 @@ impl Ring {
                 }
                 leaves
             }
-            Command::Rules { .. } => false,
+            Command::Rules { .. } | Command::RulesV2 { .. } => false,
         };
         self.version += u64::from(changed);
         changed

@@ -5,7 +5,7 @@ use std::hash::Hash;
 use hashbrown::Equivalent;
 use ipnet::IpNet;
 
-use super::{Map, Rule, Test, address};
+use super::{Map, Rule, Test, subnet};
 
 /// The places, by key.
 #[derive(Debug, Default)]
@@ -100,11 +100,11 @@ impl Key {
         if self.within.is_empty() {
             return;
         }
-        let Some(address) = address(value) else {
+        let Some(subnet) = subnet(value) else {
             return;
         };
         for (length, rules) in &self.within {
-            if let Ok(network) = IpNet::new(address, *length) {
+            if let Ok(network) = IpNet::new(subnet.addr(), *length) {
                 add(rules, &network.trunc(), found);
             }
         }

@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 use crate::{Act, Claim, Micros, OnPartition, Quota, Sharing};
@@ -34,12 +35,38 @@ pub struct Rule {
     pub by_network: Option<Network>,
     /// What it does.
     pub effect: Effect,
-    /// The names of rules that do not hold where this one does.
+    /// Whether charges are recorded even when the request is refused. See [`crate::Overdraft`].
+    pub overdraft: bool,
+    /// The limit before the rule was first edited, if that differs from the current one.
+    pub original_limit: Option<OriginalLimit>,
+    /// The names of rules that do not apply where this one does. A shadow rule replaces only shadow rules.
     pub replaces: Vec<String>,
     /// How members keep it together.
     pub sharing: Sharing,
     /// What is said while the owner of a counter cannot be asked.
     pub on_partition: OnPartition,
+}
+
+/// The limit from which a rule's counter keys are derived.
+///
+/// Stored keys and those of older members are a hash over the whole quota. Hashing the original limit instead of the current one
+/// keeps the keys, and so the usage, when a limit is edited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OriginalLimit {
+    /// The original [`Quota::limit`].
+    pub limit: u32,
+    /// The original [`Quota::burst`].
+    pub burst: u32,
+}
+
+/// The claims of a whole request. A counter that several descriptors match is charged once, with the largest of their costs.
+#[derive(Debug, Default)]
+pub struct RequestClaims {
+    /// One claim per counter and act, attributed to the first descriptor that matched.
+    pub claims: Vec<Claim>,
+    /// The further matches, as the index of the descriptor and the index in `claims`.
+    pub duplicates: Vec<(usize, usize)>,
 }
 
 /// Which addresses are counted together.
@@ -80,7 +107,7 @@ pub enum Test {
     Is(String),
     /// It begins so.
     Begins(String),
-    /// It is an address of this network.
+    /// It is an address or a subnet within this network.
     Within(IpNet),
 }
 
@@ -114,8 +141,7 @@ pub struct Rules {
 struct Compiled {
     rule: Rule,
     replaces: Vec<usize>,
-    /// Has taken in which rule it is, by what it counts, and what it allows: with another limit its counters are others, and
-    /// rules that did not change keep theirs.
+    /// The prefix of the counter keys: name, `by`, algorithm, window and [`OriginalLimit`].
     hasher: SipHasher13,
 }
 
@@ -143,6 +169,10 @@ impl Rules {
             text(&mut hasher, &rule.name);
             rule.by.iter().for_each(|key| text(&mut hasher, key));
             if let Effect::Limit(quota) | Effect::Shadow(quota) = &rule.effect {
+                let mut quota = *quota;
+                if let Some(original) = rule.original_limit {
+                    (quota.limit, quota.burst) = (original.limit, original.burst);
+                }
                 quota.hash(&mut hasher);
             }
             Compiled {
@@ -186,6 +216,30 @@ impl Rules {
         self.rules
             .iter()
             .map(|compiled| compiled.rule.name.as_str())
+    }
+
+    /// The claims of a request with these descriptors.
+    #[must_use]
+    pub fn claims(&self, asks: &[Ask<'_>]) -> RequestClaims {
+        let mut request = RequestClaims::default();
+        let claims = &mut request.claims;
+        for (at, ask) in asks.iter().enumerate() {
+            let earlier = claims.len();
+            self.claim(at, ask, claims);
+            let mut next = earlier;
+            while let Some(&Claim { key, act, cost, .. }) = claims.get(next) {
+                let is_same = |other: &Claim| (other.key, other.act) == (key, act);
+                match claims[..earlier].iter().position(is_same) {
+                    Some(first) => {
+                        claims[first].cost = claims[first].cost.max(cost);
+                        request.duplicates.push((at, first));
+                        claims.remove(next);
+                    }
+                    None => next += 1,
+                }
+            }
+        }
+        request
     }
 
     /// Adds what this part of a request, the one of number `at`, would have of each counter that it touches.
@@ -259,10 +313,13 @@ impl Rules {
 fn replaced(rules: &[Rule]) -> Vec<Vec<usize>> {
     let names = rules.iter().map(|rule| rule.name.as_str());
     let numbers: Map<&str, usize> = names.zip(0..).collect();
+    let is_shadow = |rule: &Rule| matches!(rule.effect, Effect::Shadow(_));
     let of_rule = |rule: &Rule| {
         let names = rule.replaces.iter();
         let known = names.filter_map(|name| numbers.get(name.as_str()).copied());
-        known.collect()
+        // A shadow rule must not change any verdict.
+        let replaced = known.filter(|other| !is_shadow(rule) || is_shadow(&rules[*other]));
+        replaced.collect()
     };
     rules.iter().map(of_rule).collect()
 }
@@ -335,14 +392,17 @@ impl Rule {
 }
 
 impl Network {
-    /// That of an address.
+    /// The network that a value is counted in. A subnet of at least that size already names its group, and has none.
     fn of(&self, value: &str) -> Option<IpNet> {
-        let address = address(value)?;
-        let length = match address {
-            IpAddr::V4(_) => self.ipv4,
-            IpAddr::V6(_) => self.ipv6,
+        let subnet = subnet(value)?;
+        let length = match subnet {
+            IpNet::V4(_) => self.ipv4,
+            IpNet::V6(_) => self.ipv6,
         };
-        Some(IpNet::new(address, length).ok()?.trunc())
+        if value.contains('/') && subnet.prefix_len() <= length {
+            return None;
+        }
+        Some(IpNet::new(subnet.addr(), length).ok()?.trunc())
     }
 }
 
@@ -351,13 +411,21 @@ impl Test {
         match self {
             Self::Is(text) => value == text,
             Self::Begins(text) => value.starts_with(text.as_str()),
-            Self::Within(network) => address(value).is_some_and(|it| network.contains(&it)),
+            Self::Within(network) => subnet(value).is_some_and(|it| network.contains(&it)),
         }
     }
 }
 
-/// An address in its own family: sockets for both families write IPv4 as `::ffff:10.0.0.1`.
-fn address(value: &str) -> Option<IpAddr> {
-    let address: IpAddr = value.parse().ok()?;
-    Some(address.to_canonical())
+/// Parses an address, or a subnet such as Envoy's `masked_remote_address`. Dual-stack sockets write IPv4 as `::ffff:10.0.0.1`,
+/// which is converted to IPv4.
+fn subnet(value: &str) -> Option<IpNet> {
+    if !value.contains('/') {
+        return Some(value.parse::<IpAddr>().ok()?.to_canonical().into());
+    }
+    let subnet: IpNet = value.parse().ok()?;
+    let host_bits = subnet.max_prefix_len() - subnet.prefix_len();
+    match subnet.addr().to_canonical() {
+        address @ IpAddr::V4(_) if host_bits <= 32 => IpNet::new(address, 32 - host_bits).ok(),
+        _ => Some(subnet),
+    }
 }

@@ -27,6 +27,8 @@ fn rule(name: &str, when: &[(&str, Test)], by: &[&str]) -> Rule {
         by: by.iter().map(|key| (*key).into()).collect(),
         by_network: None,
         effect: QUOTA,
+        overdraft: false,
+        original_limit: None,
         replaces: vec![],
         sharing: Sharing::Owner,
         on_partition: OnPartition::Local,
@@ -195,7 +197,7 @@ proptest! {
     #[test]
     fn the_index_finds_what_a_look_at_each_rule_does(
         rules in prop::collection::vec(some_rule(), 0..20),
-        entries in prop::collection::vec(("[klmn]", "[ab/]{0,3}|10\\.0\\.[0-3]\\.[0-3]"), 0..5),
+        entries in prop::collection::vec(("[klmn]", "[ab/]{0,3}|10\\.0\\.[0-3]\\.[0-3](/2[0-9])?"), 0..5),
     ) {
         let rules = (0..).zip(rules).map(|(at, rule)| Rule { name: format!("{at}"), ..rule });
         let all: Vec<_> = rules.collect();
@@ -238,4 +240,113 @@ fn addresses_of_one_network_have_one_counter_and_one_owner() {
         assert_eq!((a.0 == b.0, a.1 == b.1), (is_same, is_same), "{other}");
     }
     assert_ne!(of("", "192.0.2.1").0, of("", "192.0.2.2").0, "another key");
+}
+
+#[test]
+fn a_network_matches_the_subnets_within_it() {
+    let rules = vec![
+        rule("v4", &[("address", within("127.0.0.0/16"))], &[]),
+        rule("v6", &[("address", within("2001:db8::/32"))], &[]),
+    ];
+    let rules = Rules::new(rules, (1, 2));
+    for (value, expected) in [
+        ("127.0.0.0/24", "v4"),
+        ("127.0.0.0/16", "v4"),
+        ("127.0.0.1/32", "v4"),
+        ("::ffff:127.0.0.0/120", "v4"),
+        ("2001:db8:1::/64", "v6"),
+        ("127.0.0.0/8", ""),
+        ("127.1.0.0/24", ""),
+        ("127.0.0.0/33", ""),
+        ("2001::/16", ""),
+    ] {
+        assert_eq!(
+            names(&rules, "d", &[("address", value)]),
+            expected,
+            "{value}"
+        );
+    }
+}
+
+#[test]
+fn by_network_groups_smaller_subnets() {
+    let rule = Rule {
+        by_network: Some(Network {
+            key: "address".into(),
+            ipv4: 16,
+            ipv6: 48,
+        }),
+        ..rule("a", &[], &["address"])
+    };
+    let rules = Rules::new(vec![rule], (1, 2));
+    let key = |value| key(&rules, &[("address", value)]);
+    assert_eq!(key("10.1.2.0/24"), key("10.1.3.0/24"));
+    assert_eq!(key("2001:db8:0:1::/64"), key("2001:db8:0:2::/64"));
+    assert_ne!(key("10.1.2.0/24"), key("10.2.2.0/24"));
+    assert_ne!(key("10.0.0.0/8"), key("10.0.2.0/24"));
+}
+
+#[test]
+fn a_shadow_rule_replaces_only_shadow_rules() {
+    let shadow = |name, replaces: &[&str]| Rule {
+        effect: Effect::Shadow(Quota::new(Algorithm::TokenBucket, 9, Unit::Hour)),
+        replaces: replaces.iter().map(|name| (*name).into()).collect(),
+        ..rule(name, &[], &[])
+    };
+    let rules = vec![
+        rule("enforced", &[], &[]),
+        shadow("old-trial", &[]),
+        shadow("trial", &["enforced", "old-trial"]),
+    ];
+    let rules = Rules::new(rules, (1, 2));
+    assert_eq!(names(&rules, "d", &[]), "enforced trial");
+}
+
+#[test]
+fn a_counter_that_several_descriptors_match_is_claimed_once() {
+    let rules = vec![
+        rule("group", &[], &["group"]),
+        rule("special", &[], &["group", "special"]),
+    ];
+    let ask = |entries, cost, act| Ask {
+        domain: "d",
+        entries,
+        cost,
+        act,
+        own: None,
+    };
+    let request = Rules::new(rules, (1, 2)).claims(&[
+        ask(&[("group", "a")], 1, Act::Take),
+        ask(&[("group", "a"), ("special", "x")], 3, Act::Take),
+        ask(&[("group", "b")], 1, Act::Take),
+        ask(&[("group", "a")], 2, Act::GiveBack),
+    ]);
+    let claims = request.claims.iter();
+    let claims: Vec<_> = claims
+        .map(|it| (it.ask, it.rule.unwrap(), it.cost))
+        .collect();
+    assert_eq!(claims, [(0, 0, 3), (1, 1, 3), (2, 0, 1), (3, 0, 2)]);
+    assert_eq!(request.duplicates, [(1, 0)]);
+}
+
+#[test]
+fn an_edited_limit_keeps_the_usage() {
+    const NOW: Micros = 1_700_000_000_000_000;
+    for algorithm in crate::codec::ALGORITHMS {
+        let mut counters = crate::Counters::new(9);
+        for (limit, expected) in [(10, 10), (5, 0), (0, 0), (20, 10), (10, 0), (21, 1)] {
+            let rule = Rule {
+                effect: Effect::Limit(Quota::new(algorithm, limit, Unit::Month)),
+                original_limit: (limit != 10).then_some(OriginalLimit {
+                    limit: 10,
+                    burst: 10,
+                }),
+                ..rule("r", &[], &[])
+            };
+            let claims = claims(&Rules::new(vec![rule], (1, 2)), "d", &[]);
+            let decisions = (0..30).map(|_| counters.decide(&claims, crate::Purpose::Decide, NOW));
+            let allowed = decisions.filter(|it| it.is_allowed).count();
+            assert_eq!(allowed, expected, "{algorithm:?} at {limit}");
+        }
+    }
 }

@@ -1,4 +1,7 @@
 //! A bucket that is refilled evenly, and one that runs out evenly: the same line of requests, seen from either end (GCRA).
+//!
+//! The limit can be edited while a bucket is in use, and the usage is kept. A higher refill rate applies from the next access. A
+//! lower one applies once the usage fits the new burst: otherwise lowering 1,000,000 an hour to 10 could block a client for years.
 
 use super::{Count, Room};
 use crate::codec::{Malformed, Reader};
@@ -10,13 +13,13 @@ use crate::{Micros, Quota};
 pub(crate) struct Bucket {
     /// When it ends, in microseconds times the limit: so no part is ever rounded.
     ends: u128,
-    /// The limit.
+    /// The limit at which it drains. After an edit this may be higher than the quota's.
     pace: u32,
 }
 
 /// How far the line moves on in a microsecond.
-fn pace(quota: &Quota) -> u128 {
-    quota.limit.max(1).into()
+fn pace(quota: &Quota) -> u32 {
+    quota.limit.max(1)
 }
 
 /// What one request takes of it.
@@ -31,64 +34,82 @@ fn rounded(micros: u128) -> Micros {
 impl Bucket {
     /// For another clock.
     pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
-        let ahead = self
-            .ends
-            .saturating_sub(u128::from(now) * u128::from(self.pace));
-        out.extend(ahead.to_be_bytes());
+        out.extend(self.ahead(now).to_be_bytes());
         out.extend(self.pace.to_be_bytes());
     }
 
     pub fn read(reader: &mut Reader<'_>, now: Micros) -> Result<Self, Malformed> {
         let (ahead, pace) = (u128::from_be_bytes(reader.bytes()?), reader.number()?);
-        let ends = ahead.saturating_add(u128::from(now) * u128::from(pace));
-        Ok(Self { ends, pace })
+        Ok(Self::new(ahead, pace, now))
     }
 
     pub fn add(&mut self, other: Self, now: Micros) {
-        let begins = u128::from(now) * u128::from(other.pace);
-        let ahead = other.ends.saturating_sub(begins);
-        self.ends = self.ends.max(begins).saturating_add(ahead);
-        self.pace = other.pace;
+        let own = self.ahead(now);
+        let pace = match own {
+            0 => other.pace,
+            _ => other.pace.max(self.pace),
+        };
+        *self = Self::new(own.saturating_add(other.ahead(now)), pace, now);
     }
 
-    /// Two tell of the same requests: what either knows more of counts.
-    pub fn join(&mut self, other: Self) {
-        if other.ends > self.ends {
+    /// Merges two copies of one counter: the higher usage wins.
+    pub fn join(&mut self, other: Self, now: Micros) {
+        if other.ahead(now) > self.ahead(now) {
             *self = other;
         }
     }
 
-    fn ahead(&self, quota: &Quota, now: Micros) -> u128 {
-        self.ends.saturating_sub(u128::from(now) * pace(quota))
+    fn new(ahead: u128, pace: u32, now: Micros) -> Self {
+        let ends = ahead.saturating_add(u128::from(now) * u128::from(pace));
+        Self { ends, pace }
+    }
+
+    /// The usage, in requests times the window's length. It does not depend on the limit.
+    fn ahead(&self, now: Micros) -> u128 {
+        self.ends
+            .saturating_sub(u128::from(now) * u128::from(self.pace))
+    }
+
+    /// How long this much usage takes to drain.
+    fn drain_time(&self, usage: u128) -> Micros {
+        rounded(usage.div_ceil(self.pace.max(1).into()))
     }
 
     /// How long until the line that there is now has gone on.
     pub fn delay(&self, quota: &Quota, now: Micros) -> Micros {
-        rounded(self.ahead(quota, now).div_ceil(pace(quota)))
+        rounded(self.ahead(now).div_ceil(pace(quota).into()))
     }
 }
 
 impl Count for Bucket {
-    fn advance(&mut self, _: &Quota, _: Micros, _: &mut Room) {}
+    fn advance(&mut self, quota: &Quota, now: Micros, _: &mut Room) {
+        if self.pace != 0 && self.pace < pace(quota) {
+            *self = Self::new(self.ahead(now), pace(quota), now);
+        }
+    }
 
     fn free(&self, quota: &Quota, now: Micros) -> u32 {
         let most = u128::from(quota.most()) * each(quota);
         // No more than `most`, which is one.
-        (most.saturating_sub(self.ahead(quota, now)) / each(quota)) as u32
+        (most.saturating_sub(self.ahead(now)) / each(quota)) as u32
     }
 
     fn wait(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros> {
         let room = quota.most().checked_sub(cost)?;
         let over = self
-            .ahead(quota, now)
+            .ahead(now)
             .saturating_sub(u128::from(room) * each(quota));
-        Some(rounded(over.div_ceil(pace(quota))))
+        Some(self.drain_time(over))
     }
 
     fn take(&mut self, quota: &Quota, now: Micros, cost: u32, _: &mut Room) {
-        let begins = self.ends.max(u128::from(now) * pace(quota));
-        self.ends = begins.saturating_add(u128::from(cost) * each(quota));
-        self.pace = quota.limit.max(1);
+        let ahead = self.ahead(now);
+        let pace = match ahead > u128::from(quota.most()) * each(quota) {
+            true => self.pace.max(pace(quota)),
+            false => pace(quota),
+        };
+        let ahead = ahead.saturating_add(u128::from(cost) * each(quota));
+        *self = Self::new(ahead, pace, now);
     }
 
     fn give_back(&mut self, quota: &Quota, cost: u32, _: &mut Room) {
@@ -96,8 +117,8 @@ impl Count for Bucket {
         self.ends = self.ends.saturating_sub(less);
     }
 
-    fn fresh_at(&self, quota: &Quota) -> Micros {
-        rounded(self.ends.div_ceil(pace(quota)))
+    fn fresh_at(&self, _: &Quota) -> Micros {
+        self.drain_time(self.ends)
     }
 }
 
@@ -153,6 +174,43 @@ mod tests {
             bucket.take(&quota, NOW + after, 1, &mut room);
         }
         assert_eq!(told, [0, 250_000, 500_000, 750_000, 2_000_000]);
+    }
+
+    #[test]
+    fn a_lowered_limit_blocks_for_at_most_the_old_refill_time() {
+        const HOUR: Micros = 3_600_000_000;
+        let [old, new] = [1_000_000, 10]
+            .map(|limit| Quota::new(Algorithm::TokenBucket, limit, crate::Unit::Hour));
+        let (mut bucket, mut room) = (Bucket::default(), Room::new(0));
+        bucket.take(&old, NOW, 499_999, &mut room);
+        bucket.advance(&new, NOW, &mut room);
+        // As when gossip or an expired lease adds to it.
+        bucket.take(&new, NOW, 1, &mut room);
+        assert_eq!(bucket.free(&new, NOW), 0);
+        assert_eq!(bucket.wait(&new, NOW, 10), Some(HOUR / 2));
+        let later = NOW + HOUR / 2;
+        bucket.take(&new, later, 10, &mut room);
+        assert_eq!(bucket.wait(&new, later, 1), Some(HOUR / 10));
+    }
+
+    #[test]
+    fn copies_from_before_and_after_an_edit_merge_by_usage() {
+        let used = |limit, cost| {
+            let quota = Quota::new(Algorithm::TokenBucket, limit, crate::Unit::Day);
+            let mut bucket = Bucket::default();
+            bucket.take(&quota, NOW, cost, &mut Room::new(0));
+            bucket
+        };
+        let quota = Quota::new(Algorithm::TokenBucket, 20, crate::Unit::Day);
+        for (own, other) in [(used(20, 3), used(10, 7)), (used(10, 7), used(20, 3))] {
+            let (mut joined, mut added) = (own, own);
+            joined.join(other, NOW);
+            added.add(other, NOW);
+            assert_eq!(
+                (joined.free(&quota, NOW), added.free(&quota, NOW)),
+                (13, 10)
+            );
+        }
     }
 
     #[test]

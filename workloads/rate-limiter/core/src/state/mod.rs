@@ -20,7 +20,8 @@ use crate::{Algorithm, Micros, Quota};
 /// What one member tells another takes less than this, and windows that are compared are far longer.
 const ON_THE_WAY: Micros = 60_000_000;
 
-/// What every algorithm answers. The quota is that with which it began, and the time never goes back.
+/// What every algorithm answers. The quota's limit and burst may change between calls; its algorithm and window do not. Time
+/// never goes back.
 pub(crate) trait Count {
     /// Goes on to this moment, before anything is asked.
     fn advance(&mut self, quota: &Quota, now: Micros, room: &mut Room);
@@ -110,7 +111,7 @@ impl State {
     /// What two members know of the same requests, of which the other's count until `fresh_at`.
     pub fn join(&mut self, other: Self, fresh_at: Micros, now: Micros, room: &mut Room) {
         match (self, other) {
-            (Self::Bucket(own), Self::Bucket(other)) => own.join(other),
+            (Self::Bucket(own), Self::Bucket(other)) => own.join(other, now),
             (Self::Fixed(own), Self::Fixed(other)) => own.join(other),
             (Self::Sliding(own), Self::Sliding(other)) => own.join(other),
             (Self::Log(own), Self::Log(other)) => {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_group::{GroupAccess, GroupHandle};
-use quorate_group_core::{Reply, Request, Write};
+use quorate_group_core::{FIRST_LEVEL, Reply, Request, Write};
 use quorate_rate_limiter_core::ring::{Command, Id, LAPSE, Machine, Ring, read_ring, read_rules};
 use quorate_wire::{GroupStatus, Role};
 use tokio::task::block_in_place;
@@ -48,7 +48,8 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
         let mut rest = RETRY;
         if let Some((ring, rules)) = read(&group).await {
             let rules = rules.as_ref().map(|(version, text)| (*version, &text[..]));
-            let rules = block_in_place(|| news(&rulebook, rules));
+            let level = group.status().map_or(FIRST_LEVEL, |status| status.level);
+            let rules = block_in_place(|| rulebook.agree(rules, level));
             (rest, last_read) = (RENEW, asked);
             peers.learn(ring.clone(), Some(asked));
             let own = peers.wants(&ring);
@@ -93,14 +94,6 @@ pub(super) async fn propose(group: &GroupHandle, command: &Command) {
         command: Machine::encode(command),
     };
     let _ = timeout(RENEW, group.request(Request::Write(write))).await;
-}
-
-/// Takes in the rules of the group; and those that the others should have, where these are not theirs yet.
-pub(super) fn news(rulebook: &Rulebook, agreed: Option<(u64, &[u8])>) -> Option<Command> {
-    rulebook.agree(agreed).map(|set| Command::Rules {
-        version: set.version,
-        text: serde_json::to_string(&set).unwrap_or_default(),
-    })
 }
 
 impl Peers {

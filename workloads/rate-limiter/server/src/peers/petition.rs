@@ -17,7 +17,7 @@ use tokio::task::block_in_place;
 use tokio::time::timeout;
 use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
-use super::keeper::{RENEW, RETRY, news, propose, read};
+use super::keeper::{RENEW, RETRY, propose, read};
 use super::voters::numbered;
 use super::{Peers, codec, lock};
 use crate::rulebook::Rulebook;
@@ -58,6 +58,9 @@ struct Shown {
     /// Where they are others than the petitioner's.
     rules: Option<(u64, String)>,
     leads: bool,
+    /// The group's feature level. Voters of level 1 do not send it.
+    #[serde(default)]
+    level: u32,
 }
 
 /// Keeps the ring of a member without a vote, for ever.
@@ -80,7 +83,7 @@ pub async fn petition(peers: Arc<Peers>, rulebook: Arc<Rulebook>) {
         if let Ok(Ok(Some(shown))) = shown {
             (is_heard, last_read, agreed) = (shown.leads, asked, shown.rules.or(agreed));
             let rules = agreed.as_ref().map(|(it, text)| (*it, text.as_bytes()));
-            wishes.extend(block_in_place(|| news(&rulebook, rules)));
+            wishes.extend(block_in_place(|| rulebook.agree(rules, shown.level)));
             peers.learn(shown.ring.clone(), Some(asked));
             wishes.extend(peers.wants(&shown.ring));
         } else {
@@ -133,7 +136,7 @@ impl Peers {
         // Many come and go at the same moment. What is handed to one who is leaving too would be lost, so they take turns.
         let mut turn = None;
         for wish in petition.wishes.iter().filter(|_| leads) {
-            if !matches!(wish, Command::Rules { .. }) {
+            if !matches!(wish, Command::Rules { .. } | Command::RulesV2 { .. }) {
                 turn = self.turn.try_lock().ok().filter(|_| self.is_at_rest());
                 if turn.is_none() {
                     continue;
@@ -152,7 +155,13 @@ impl Peers {
         }
         let rules = rules.filter(|(version, _)| Some(*version) != petition.rules);
         let rules = rules.map(|(version, text)| (version, String::from_utf8_lossy(&text).into()));
-        Some(Shown { ring, rules, leads })
+        let level = group.status().map_or(0, |status| status.level);
+        Some(Shown {
+            ring,
+            rules,
+            leads,
+            level,
+        })
     }
 }
 

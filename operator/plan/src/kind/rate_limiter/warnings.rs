@@ -1,0 +1,37 @@
+//! Warning events for rules that are valid but probably do not mean what their author intended.
+
+use quorate_api::RateLimiter;
+
+use crate::Event;
+
+/// Warns of conditions that contain `*`. Warns once per generation: not after the status has observed it.
+pub(super) fn literal_wildcard(resource: &RateLimiter) -> Option<Event> {
+    let status = resource.status.as_ref();
+    let observed = status.and_then(|status| status.common.observed_generation);
+    if observed.is_some() && observed == resource.metadata.generation {
+        return None;
+    }
+    let mut fields = Vec::new();
+    for (index, rule) in resource.spec.rules.iter().enumerate() {
+        for (number, condition) in rule.when.iter().enumerate() {
+            for (field, text) in [("value", &condition.value), ("prefix", &condition.prefix)] {
+                if text.as_ref().is_some_and(|text| text.contains('*')) {
+                    fields.push(format!("spec.rules[{index}].when[{number}].{field}"));
+                }
+            }
+        }
+    }
+    // Kubernetes limits an event's message to 1 KiB.
+    let more = match fields.len().saturating_sub(1) {
+        0 => String::new(),
+        others => format!(" and {others} more"),
+    };
+    Some(Event {
+        warning: true,
+        reason: "LiteralWildcard",
+        message: format!(
+            "{}{more}: '*' is matched literally, not as a wildcard. To match /api/*, write prefix: /api/",
+            fields.first()?
+        ),
+    })
+}

@@ -1,0 +1,178 @@
+//! Overdraft: records the charges that an all-or-nothing decision dropped.
+//!
+//! A cost that is reported after the response has been incurred, whatever the limiter answers. A request is decided as usual. The
+//! dropped claims of rules with `overdraft` are then sent again as [`Act::Charge`], so an allowed request needs no second round.
+
+use crate::{Act, Claim, Decision, Rules};
+
+/// The charges to record after a decision.
+#[derive(Debug)]
+pub struct Overdraft {
+    /// For each charge, the index of its claim in the request.
+    indexes: Vec<usize>,
+    charges: Vec<Claim>,
+}
+
+impl Overdraft {
+    /// Collects the dropped claims of rules with `overdraft`. Returns `None` if there are none.
+    #[must_use]
+    pub fn of(rules: &Rules, claims: &[Claim], decision: &Decision) -> Option<Self> {
+        let (mut indexes, mut charges) = (Vec::new(), Vec::new());
+        for (index, (claim, finding)) in claims.iter().zip(&decision.findings).enumerate() {
+            let is_taken = decision.is_allowed && finding.fits;
+            if is_taken || claim.act != Act::Take || claim.cost == 0 {
+                continue;
+            }
+            let rule = claim.rule.and_then(|number| rules.get(number));
+            if rule.is_some_and(|rule| rule.overdraft) {
+                indexes.push(index);
+                charges.push(Claim {
+                    act: Act::Charge,
+                    // A charge that finds no free counter must not cancel the others.
+                    is_shadow: true,
+                    ..claim.clone()
+                });
+            }
+        }
+        (!charges.is_empty()).then_some(Self { indexes, charges })
+    }
+
+    /// The claims for the second round.
+    #[must_use]
+    pub fn charges(&self) -> &[Claim] {
+        &self.charges
+    }
+
+    /// Updates the remaining quota and the retry time in `decision` from the second round. The verdict does not change.
+    pub fn update(&self, decision: &mut Decision, charged: &Decision) {
+        for (index, charged) in self.indexes.iter().zip(&charged.findings) {
+            let finding = &mut decision.findings[*index];
+            finding.remaining = finding.remaining.min(charged.remaining);
+            finding.fresh_in = finding.fresh_in.max(charged.fresh_in);
+            if !finding.fits {
+                finding.wait = finding.wait.max(charged.wait);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::ALGORITHMS;
+    use crate::gossip::Gossip;
+    use crate::ring::{Id, Ring};
+    use crate::{
+        Algorithm, Ask, Counters, Effect, Micros, OnPartition, Purpose, Quota, Rule, Sharing, Unit,
+    };
+
+    const HOUR: Micros = 3_600_000_000;
+    const NOW: Micros = 480_000 * HOUR;
+
+    fn rule(name: &str, algorithm: Algorithm, limit: u32, overdraft: bool) -> Rule {
+        Rule {
+            name: name.into(),
+            domain: None,
+            when: vec![],
+            by: vec![],
+            by_network: None,
+            effect: Effect::Limit(Quota::new(algorithm, limit, Unit::Hour)),
+            overdraft,
+            original_limit: None,
+            replaces: vec![],
+            sharing: Sharing::Owner,
+            on_partition: OnPartition::Local,
+        }
+    }
+
+    fn claims(rules: &Rules, cost: u32) -> Vec<Claim> {
+        let ask = Ask {
+            domain: "d",
+            entries: &[],
+            cost,
+            act: Act::Take,
+            own: None,
+        };
+        rules.claims(&[ask]).claims
+    }
+
+    fn request(counters: &mut Counters, rules: &Rules, cost: u32, now: Micros) -> Decision {
+        let claims = claims(rules, cost);
+        let mut decision = counters.decide(&claims, Purpose::Decide, now);
+        if let Some(overdraft) = Overdraft::of(rules, &claims, &decision) {
+            let charged = counters.decide(overdraft.charges(), Purpose::Decide, now);
+            overdraft.update(&mut decision, &charged);
+        }
+        decision
+    }
+
+    #[test]
+    fn a_budget_that_is_charged_after_each_response_is_enforced() {
+        for algorithm in ALGORITHMS {
+            for (overdraft, expected) in [(true, [true, true, false]), (false, [true; 3])] {
+                let rules = Rules::new(vec![rule("tokens", algorithm, 1000, overdraft)], (1, 2));
+                let mut counters = Counters::new(9);
+                let allowed = [(); 3].map(|()| {
+                    let is_allowed = request(&mut counters, &rules, 0, NOW).is_allowed;
+                    if is_allowed {
+                        request(&mut counters, &rules, 600, NOW);
+                    }
+                    is_allowed
+                });
+                assert_eq!(allowed, expected, "{algorithm:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_retry_time_includes_the_debt() {
+        for algorithm in ALGORITHMS {
+            let rules = Rules::new(vec![rule("tokens", algorithm, 1000, true)], (1, 2));
+            let mut counters = Counters::new(9);
+            let finding = request(&mut counters, &rules, 2500, NOW).findings[0];
+            assert_eq!((finding.fits, finding.remaining), (false, 0));
+            let retry_at = NOW + finding.wait.unwrap();
+            let full = claims(&rules, 1000);
+            let mut fits = |now| counters.decide(&full, Purpose::Explain, now).is_allowed;
+            assert!(!fits(retry_at - 1) && fits(retry_at), "{algorithm:?}");
+        }
+    }
+
+    #[test]
+    fn a_charge_is_recorded_when_another_rule_refuses_the_request() {
+        let rules = vec![
+            rule("requests", Algorithm::FixedWindow, 10, false),
+            rule("tokens", Algorithm::FixedWindow, 1000, true),
+        ];
+        let (rules, mut counters) = (Rules::new(rules, (1, 2)), Counters::new(9));
+        for (cost, is_allowed) in [(600, false), (0, true)] {
+            let decision = request(&mut counters, &rules, cost, NOW);
+            let remaining: Vec<_> = decision.findings.iter().map(|it| it.remaining).collect();
+            assert_eq!(
+                (decision.is_allowed, remaining),
+                (is_allowed, vec![10, 400])
+            );
+        }
+    }
+
+    #[test]
+    fn gossip_reports_a_charge_to_the_other_members() {
+        let rules = vec![rule("tokens", Algorithm::TokenBucket, 1000, true)];
+        let (rules, mut counters) = (Rules::new(rules, (1, 2)), Counters::new(9));
+        let mut gossip = Gossip::new(Id {
+            name: "a-0".into(),
+            incarnation: 1,
+        });
+        gossip.meet(&Ring {
+            version: 2,
+            members: [("a-0".to_owned(), 1), ("a-1".to_owned(), 1)].into(),
+        });
+        let claims = claims(&rules, 1200);
+        let refused = counters.decide(&claims, Purpose::Decide, NOW);
+        let overdraft = Overdraft::of(&rules, &claims, &refused).unwrap();
+        gossip.decide(overdraft.charges(), Purpose::Decide, 2, NOW, |charges| {
+            counters.decide(charges, Purpose::Decide, NOW)
+        });
+        assert_eq!(gossip.news(NOW)[0].1.told[0].1[0].count, 1200);
+    }
+}
