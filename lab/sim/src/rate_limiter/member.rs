@@ -247,6 +247,9 @@ impl World {
         let id = process.id().clone();
         process.counters.close(&change, time);
         let pieces = process.counters.hand_over(0..usize::MAX, &change, time);
+        process
+            .counters
+            .drop_handed_over(0..usize::MAX, &change, &Default::default());
         let mut given = process.deeds.give(&change, clock);
         if !process.counters.has_all() {
             given.clear();

@@ -41,7 +41,7 @@ impl Archive {
         }
     }
 
-    /// Some counters went to others: were they read here again, they would count twice.
+    /// Requests a checkpoint, because the set of counters on this member has changed.
     pub fn is_due(&self) {
         self.is_due.notify_one();
     }

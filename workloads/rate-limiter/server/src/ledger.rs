@@ -1,5 +1,6 @@
 //! The counters of this member, and its time.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -111,6 +112,15 @@ impl Ledger {
         let next = from + 4 * AT_ONCE;
         let is_there = from < counters.len();
         is_there.then(|| (counters.hand_over(from..next, succession, now), next))
+    }
+
+    /// See [`Counters::drop_handed_over`]. Releases the lock between batches.
+    pub fn drop_handed_over(&self, succession: &Succession, unreached: &BTreeSet<String>) {
+        for from in (0..self.len()).step_by(4 * AT_ONCE) {
+            let places = from..from + 4 * AT_ONCE;
+            self.counters()
+                .drop_handed_over(places, succession, unreached);
+        }
     }
 
     /// Counters of long windows that changed, or all of them, from a place on, for those who have them next by this ring; and

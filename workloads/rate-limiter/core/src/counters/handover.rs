@@ -1,6 +1,7 @@
-//! Counters that change hands. Who gives one away has forgotten it, and who gets one adds it to what he has.
+//! Counter handover. The sender drops a short-window counter and the receiver adds it to its own. A long-window counter is copied
+//! instead: the receiver merges it idempotently, and the sender drops it later, if at all.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::{Amount, Counters, Entry};
@@ -73,7 +74,7 @@ impl Counters {
                 }
                 pieces.put(heir, |piece| entry.put(now, piece));
             }
-            if !heirs.is_empty() && !is_everybodys(entry.key) {
+            if !heirs.is_empty() && !is_everybodys(entry.key) && !outlives_its_owner(entry.key) {
                 entry.state.release(&mut self.room);
                 entry.fresh_at = 0;
             }
@@ -84,6 +85,28 @@ impl Counters {
             }
         }
         pieces.all()
+    }
+
+    /// Drops the long-window counters in `places` that [`Counters::hand_over`] sent and this member no longer needs. Those whose
+    /// owner is `unreached` stay until the next change of owner.
+    pub fn drop_handed_over(
+        &mut self,
+        places: Range<usize>,
+        succession: &Succession,
+        unreached: &BTreeSet<String>,
+    ) {
+        let places = places.start..places.end.min(self.entries.len());
+        for entry in self.entries.get_mut(places).unwrap_or_default() {
+            if entry.root == 0 || entry.fresh_at <= self.now || !outlives_its_owner(entry.key) {
+                continue;
+            }
+            let heirs = succession.heirs(entry.key, entry.root);
+            let was_sent = heirs.iter().any(|heir| !unreached.contains(*heir));
+            if was_sent && !succession.keeps_copy(entry.root) {
+                entry.state.release(&mut self.room);
+                entry.fresh_at = 0;
+            }
+        }
     }
 
     /// Those of these places that count for long and that there were requests for since this was asked last, for whoever has them
@@ -324,6 +347,62 @@ mod tests {
             late.recall(&kept, NOW, NOW + 50 * HOUR).unwrap();
             assert!(late.is_empty() && late.room.is_empty());
         }
+    }
+
+    fn ring(version: u64, members: &[(&str, u64)]) -> Ring {
+        let members = members.iter().map(|(name, it)| ((*name).to_owned(), *it));
+        Ring {
+            version,
+            members: members.collect(),
+        }
+    }
+
+    /// A daily limit that is used up on the returned counters.
+    fn used_up(root: u64) -> (Counters, [Claim; 1]) {
+        let claim = claim(Algorithm::SlidingLog, 10, 86_400, 10);
+        let claims = [Claim {
+            key: 2,
+            root,
+            ..claim
+        }];
+        let mut counters = Counters::new(9);
+        assert!(counters.decide(&claims, Purpose::Decide, NOW).is_allowed);
+        (counters, claims)
+    }
+
+    #[test]
+    fn a_member_that_leaves_still_checkpoints_its_long_window_counters() {
+        let (mut leaver, claims) = used_up(7);
+        assert_eq!(leaver.hand_over(0..9, &succession(), NOW).len(), 1);
+        leaver.drop_handed_over(0..9, &succession(), &BTreeSet::new());
+        let mut restarted = Counters::new(9);
+        restarted.recall(&leaver.copy(0..9, NOW), NOW, NOW).unwrap();
+        assert!(!restarted.decide(&claims, Purpose::Explain, NOW).is_allowed);
+    }
+
+    #[test]
+    fn a_restored_counter_is_kept_until_its_owner_is_reachable() {
+        let stale = ring(4, &[("a-0", 2), ("a-1", 2), ("a-2", 1)]);
+        let current = ring(5, &[("a-0", 2), ("a-1", 2), ("a-2", 2)]);
+        let root = (1..).find(|root| stale.next_after("a-2", *root) == Some("a-1"));
+        let (mut holder, claims) = used_up(root.unwrap());
+        let id = stale.id("a-0").unwrap();
+
+        let returning = Succession::returning(&id, &stale);
+        holder.hand_over(0..9, &returning, NOW);
+        holder.drop_handed_over(0..9, &returning, &["a-2".to_owned()].into());
+
+        let (replaced, mut owner) = (Succession::new(&id, &stale, &current), Counters::new(9));
+        for (heir, piece) in holder.hand_over(0..9, &replaced, NOW) {
+            assert_eq!(heir, "a-2");
+            owner.take_over(&piece, NOW).unwrap();
+        }
+        assert!(!owner.decide(&claims, Purpose::Explain, NOW).is_allowed);
+        holder.drop_handed_over(0..9, &replaced, &BTreeSet::new());
+        assert!(
+            holder.copy(0..9, NOW).is_empty(),
+            "neither owner nor backup"
+        );
     }
 
     /// A member whose only counter is in use gets another one's: that begins anew when nothing of it counts any more, and no sooner.

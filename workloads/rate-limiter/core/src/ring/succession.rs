@@ -85,8 +85,8 @@ impl Succession {
         &self.after
     }
 
-    /// Who is to have a counter of this member's: of one that all have, those who are new, from one member only. What an owner
-    /// told before he died his next process has back.
+    /// The members that this one sends a counter to. A counter that all members have goes to new members, from one sender only.
+    /// A long-window counter goes to a new owner from every member that has a copy, because merging copies is idempotent.
     #[must_use]
     pub fn heirs(&self, key: u128, root: u64) -> Vec<&str> {
         let is_own = |ring: &Ring| ring.owner(root) == Some(&self.own);
@@ -95,13 +95,19 @@ impl Succession {
             return joining.map(String::as_str).collect();
         }
         let next = self.after.owner(root).filter(|next| *next != self.own);
-        let was_told = |next: &str| {
-            let is_next = self.before.next_after(next, root) == Some(&self.own);
-            let is_replaced = is_next && self.joining.iter().any(|name| name == next);
-            is_replaced && outlives_its_owner(key)
-        };
-        let heir = next.filter(|next| is_own(&self.before) || was_told(next));
+        let owner = |ring: &Ring| ring.owner(root).and_then(|name| ring.id(name));
+        let copy_moves = || outlives_its_owner(key) && owner(&self.before) != owner(&self.after);
+        let heir = next.filter(|_| is_own(&self.before) || copy_moves());
         heir.into_iter().collect()
+    }
+
+    /// Whether this member still needs its copy of a long-window counter after the handover: as its owner or backup, or because
+    /// it has left the ring. The new owner may be stopping too, and then only this member's checkpoint has the counter.
+    #[must_use]
+    pub fn keeps_copy(&self, root: u64) -> bool {
+        let own = self.own.as_str();
+        let holds = |owner| owner == own || self.after.next_after(owner, root) == Some(own);
+        !self.after.members.contains_key(own) || self.after.owner(root).is_some_and(holds)
     }
 }
 
@@ -138,12 +144,15 @@ mod tests {
             let (owner, next) = (all.owner(root).unwrap(), two.owner(root).unwrap());
             let moves = owner == "a-2";
             let of = |name: &str| vec![name.to_owned(); usize::from(moves)];
-            assert_eq!(heirs(&all, &two, 2, root), of(next));
-            assert_eq!(heirs(&two, &again, 2, root), of("a-2"));
+            assert_eq!(heirs(&all, &two, 4, root), of(next));
+            assert_eq!(heirs(&two, &again, 4, root), of("a-2"));
             // Who is replaced at once has no time to hand anything over, and the others have nothing of his but what they
             // were told.
             assert_eq!(heirs(&all, &again, 4, root), [""; 0]);
-            assert_eq!(heirs(&all, &again, 2, root), of("a-2"));
+            assert_eq!(
+                heirs(&all, &again, 2, root),
+                [of("a-2"), of("a-2")].concat()
+            );
             assert_eq!(heirs(&all, &two, 3, root), [""; 0]);
             assert_eq!(heirs(&two, &again, 3, root), ["a-2"]);
             assert_eq!(heirs(&all, &again, 3, root), ["a-2"]);

@@ -75,6 +75,7 @@ impl Peers {
             next = Some(place);
             self.ship(pieces, &mut unreached).await;
         }
+        self.ledger.drop_handed_over(change, &unreached);
         if !unreached.is_empty() {
             tracing::warn!(
                 ?unreached,
