@@ -15,7 +15,7 @@ pub(crate) struct Own<R> {
     pub pool: fn(&R, &Pool, &View<'_>) -> Pool,
     /// What comes after the steps of every group, of which the last argument is this time's.
     pub then: fn(&R, &Group<'_>, &Step) -> Step,
-    /// What a restart means for data that the group's log does not replicate.
+    /// Replaces the default, [`RestartRules::wait_for_silent_members`].
     pub restarts: Option<fn(&R, &View<'_>) -> RestartRules>,
 }
 
@@ -57,9 +57,10 @@ pub(crate) fn decide<K: Kind>(
                 }
             };
             let mut group = Group::of(view, spec, formed.clone());
-            if let Some(restarts) = own.as_ref().and_then(|own| own.restarts) {
-                group.restarts = restarts(resource, &group.view);
-            }
+            group.restarts = match own.as_ref().and_then(|own| own.restarts) {
+                Some(restarts) => restarts(resource, &group.view),
+                None => RestartRules::wait_for_silent_members(&group.view),
+            };
             let round = pool::round(&[&group], deleting, || {
                 let step = phases(&group);
                 let then = own.as_ref().map(|own| (own.then)(resource, &group, &step));

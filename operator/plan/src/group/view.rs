@@ -1,10 +1,9 @@
 //! A group, as a kind specifies it and as it was observed.
 
-use std::collections::BTreeMap;
-
 use quorate_wire::{ConfiguredMember, GroupRequest, MemberState, Part};
 
 use super::lead::Lead;
+use super::restarts::RestartRules;
 use crate::Action;
 use crate::pool::{Member, Reason, Refusing, Step, View};
 
@@ -28,15 +27,6 @@ pub struct GroupSpec {
     pub salvage: &'static str,
     /// What else is on the members' disks, and perhaps nowhere else: then only a person replaces one.
     pub beside: Option<&'static str>,
-}
-
-/// Restart rules that a kind derives from the status of all its members.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct RestartRules {
-    /// The members that hold the only reachable copy of some data, by ordinal, with the reason.
-    pub sole_copies: BTreeMap<i32, String>,
-    /// What clients notice of any restart.
-    pub impact: Option<String>,
 }
 
 /// A group and the pool whose members form it, as they were observed.
