@@ -23,6 +23,7 @@ fn the_leader_is_killed_five_times() -> Result<()> {
 }
 
 #[test]
+#[ignore = "a long fault run: make soak PART=processes"]
 fn a_follower_then_the_leader_is_stopped_and_goes_on() -> Result<()> {
     let mut cluster = Cluster::start("stops", &Spec::default(), &[])?;
     for who in ["follower", "leader"] {

@@ -58,6 +58,7 @@ fn grow(cluster: &mut Cluster, size: &'static str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "a long fault run: make soak PART=processes"]
 fn volumes_grow_and_three_become_five_become_three_become_five() -> Result<()> {
     let mut cluster = Cluster::start("scaling", &Spec::default(), &[])?;
     grow(&mut cluster, "11Gi")?;

@@ -52,6 +52,7 @@ fn refused(quorate: &Path, cluster: &Cluster) -> Result<String> {
 }
 
 #[test]
+#[ignore = "a long fault run: make soak PART=processes"]
 fn an_up_that_finds_a_ready_resource_believes_only_what_it_sees() -> Result<()> {
     let spec = Spec {
         members: 1,
@@ -113,6 +114,7 @@ fn has_its_own_data(up: &Up, name: &str, mark: &str) -> Result<BTreeSet<IpAddr>>
 }
 
 #[test]
+#[ignore = "a long fault run: make soak PART=processes"]
 fn groups_do_not_collide_in_one_up_nor_in_two() -> Result<()> {
     let mut cluster = Cluster::start("side", &Spec::default(), &[])?;
     cluster.window("two more groups came and went", |cluster| {
