@@ -515,6 +515,12 @@ spec:
                   retentionMs: 604800000
                 description: What holds for topics that do not say otherwise themselves.
                 properties:
+                  autoCreate:
+                    description: >-
+                      Whether a topic is created when a client first uses it (Kafka's
+                      `auto.create.topics.enable`). True when absent.
+                    nullable: true
+                    type: boolean
                   partitions:
                     default: 4
                     description: >-

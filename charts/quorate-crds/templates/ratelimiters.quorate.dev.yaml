@@ -385,7 +385,7 @@ spec:
                   unit: Second
                 description: |-
                   Who is limited, and how; without this, each address (`remote_address`) to 100 requests a second. Members take changes in
-                  while they run, all of them or none, and rules that stay as they are keep what they counted.
+                  while they run, all of them or none, and a rule keeps its usage when its `limit` or `burst` changes.
                 items:
                   description: >-
                     Who is limited, and how. All rules that hold for a request must allow it; then
@@ -491,10 +491,15 @@ spec:
                       - Deny
                       - Allow
                       type: string
+                    overdraft:
+                      description: |-
+                        Records every charge, even one that exceeds the remaining quota or belongs to a refused request. Use it for costs that are
+                        reported after the response, such as LLM tokens. Requests are then refused until the debt has expired or been refilled.
+                      type: boolean
                     replaces:
-                      description: >-
-                        The names of rules that do not hold where this one does, as the general one for
-                        a customer who has his own.
+                      description: |-
+                        The names of rules that do not apply where this one does, such as the general rule for a customer with a custom limit. A
+                        `Shadow` rule replaces only other `Shadow` rules.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -532,7 +537,7 @@ spec:
                             minLength: 1
                             type: string
                           network:
-                            description: Its value is an address of this network, as `10.0.0.0/8`.
+                            description: Its value is an address or a subnet within this network, such as `10.0.0.0/8`.
                             maxLength: 64
                             nullable: true
                             type: string
@@ -542,7 +547,7 @@ spec:
                             nullable: true
                             type: string
                           value:
-                            description: Its value is this.
+                            description: "Its value is exactly this. `*` is not a wildcard: use `prefix`."
                             maxLength: 1024
                             nullable: true
                             type: string
