@@ -119,6 +119,19 @@ fn what_has_expired_is_not_seen_and_leaves() {
 }
 
 #[test]
+fn exec_has_a_reply_for_a_client_subcommand_that_it_cannot_run() {
+    Client::new(Settings::default()).check(&[
+        ("multi", "+OK"),
+        ("client list", "+QUEUED"),
+        ("incr a", "+QUEUED"),
+        (
+            "exec",
+            "*2 -ERR Command not allowed inside a transaction :1",
+        ),
+    ]);
+}
+
+#[test]
 fn transactions_run_together_or_not_at_all() {
     let mut client = Client::new(Settings::default());
     client.check(&[

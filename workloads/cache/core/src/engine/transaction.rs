@@ -164,6 +164,10 @@ pub(crate) fn exec(
             Err(Stop::Wait(_)) => {
                 Reply::new(out, session.version).integer(session.replicas as i64);
             }
+            // Some CLIENT subcommands need the server. The array has promised an element for each request.
+            Err(Stop::Shell(_)) => {
+                Reply::new(out, session.version).error(Refusal::NotInTransaction);
+            }
             _ => {}
         }
         if engine.space.pass(out.len() - engine.making.start).is_err() {
