@@ -230,7 +230,10 @@ impl Oracle {
         self.held
             .moved(id.incarnation, &given.iter().copied().collect());
         for key in given {
-            self.known.remove(&(id.incarnation, key));
+            let known = self.known.get(&(id.incarnation, key));
+            if !known.is_some_and(|it| outlives_its_owner(key) && change.keeps_copy(it.root)) {
+                self.known.remove(&(id.incarnation, key));
+            }
             self.given
                 .insert((id.incarnation, key), change.after().version);
         }
