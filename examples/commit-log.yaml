@@ -13,11 +13,10 @@ spec:
   # What is acknowledged is on the disk of this one broker. With `brokers: 3`, now or later, it is on three, and any of them may be lost.
   brokers: 1
 
-  # For topics that do not say otherwise themselves: a week.
+  # Topic defaults; the retention is a week. `autoCreate: false` stops clients from creating a topic by using it.
   #topics:
   #  partitions: 4
   #  retentionMs: 604800000
-  #  autoCreate: true
 
   # The image (`image: registry.example.com/commit-log:0.1.0`) is the operator's own, or on this machine the
   # `quorate-commit-log` beside `quorate`, unless you name one.
