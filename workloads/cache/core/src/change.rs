@@ -1,5 +1,5 @@
-//! What changed, as replicas take it: each change says what is, not what was asked for, so that a copy of an entry and
-//! what happened to it since, applied in this order, end in the same state.
+//! The replication journal and its frame format. It records effects, not commands, so a snapshot of an entry followed by the
+//! later changes gives the same state on a replica.
 
 use std::ops::Range;
 
@@ -9,30 +9,30 @@ use crate::Millis;
 use crate::memory::{Entry, Kind};
 use crate::slot::{self, SLOTS, Slots};
 
-/// One change.
+/// One change to the keyspace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change<'a> {
-    /// An entry is this now.
+    /// Creates or replaces an entry.
     Put {
         /// Its database.
         database: u8,
         /// Its key.
         key: &'a [u8],
-        /// What its value is.
+        /// The value's type.
         kind: Kind,
         /// When it expires.
         expires: Option<Millis>,
         /// Its value.
         value: &'a [u8],
     },
-    /// There is no such entry any more.
+    /// Deletes an entry.
     Delete {
         /// Its database.
         database: u8,
         /// Its key.
         key: &'a [u8],
     },
-    /// An entry expires at another time, or never.
+    /// Sets or clears an entry's expiry.
     Expire {
         /// Its database.
         database: u8,
@@ -41,35 +41,34 @@ pub enum Change<'a> {
         /// When it expires.
         expires: Option<Millis>,
     },
-    /// A piece of its value is replaced. Only who has the entry as it was before can follow; who does not have it yet
-    /// gets it whole.
+    /// Replaces a range of a value. A replica that does not have the entry yet ignores it, and gets the entry in the snapshot.
     Splice {
         /// Its database.
         database: u8,
         /// Its key.
         key: &'a [u8],
-        /// Where the piece begins. What lies between the value's end and it becomes zero.
+        /// The start of the range. A gap after the end of the value is filled with zeros.
         offset: usize,
-        /// How long it was.
+        /// The length of the range.
         removed: usize,
-        /// What stands there instead.
+        /// The replacement.
         bytes: &'a [u8],
     },
-    /// A database is empty.
+    /// Empties a database.
     Flush {
-        /// Which one.
+        /// The database.
         database: u8,
     },
-    /// There is nothing in these slots.
+    /// Deletes all keys in some slots.
     Drop {
-        /// Which ones.
+        /// The slots.
         slots: Slots,
     },
 }
 
-/// What is no frame, or no change.
+/// A frame or change that cannot be decoded or applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("damaged changes")]
+#[error("corrupt replication frame")]
 pub struct Damaged;
 
 const PUT: u8 = 0;
@@ -79,21 +78,21 @@ const SPLICE: u8 = 3;
 const FLUSH: u8 = 4;
 const DROP: u8 = 5;
 
-/// Bytes of a frame before its changes: their length.
+/// The size of a frame's length prefix.
 const HEAD: usize = 4;
-/// Room that is kept from one frame to the next.
+/// The buffer capacity that survives [`Journal::clear`].
 const KEPT: usize = 512 << 10;
 
-/// Changes in the order in which they were made, in frames: what belongs together is one frame.
+/// A buffer of changes in execution order. The changes of one request form one frame.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     is_on: bool,
     bytes: Vec<u8>,
-    /// Where the frame begins that is being written.
+    /// The start of the open frame.
     open: Option<usize>,
-    /// So many of its bytes say that keys are gone.
+    /// The bytes of the open frame that are deletions.
     deleted: usize,
-    /// The slots in which something changed, some more than once.
+    /// The changed slots, with duplicates.
     touched: Vec<u16>,
 }
 
@@ -105,7 +104,7 @@ impl Journal {
         }
     }
 
-    /// Writes frames behind what is there.
+    /// A journal that appends to existing bytes.
     pub(crate) fn onto(bytes: Vec<u8>) -> Self {
         Self {
             is_on: true,
@@ -123,28 +122,28 @@ impl Journal {
         &self.bytes
     }
 
-    /// The slots in which anything changed since then, some more than once.
+    /// The slots changed since it was cleared, with duplicates.
     pub fn touched(&self) -> &[u16] {
         &self.touched
     }
 
-    /// Whether anything is noted.
+    /// Whether changes are recorded.
     pub(crate) fn is_on(&self) -> bool {
         self.is_on
     }
 
-    /// The bytes of the frame that is being written, without those that say that keys are gone.
+    /// The size of the open frame, excluding deletions.
     pub(crate) fn written(&self) -> usize {
         let length = self.open.map_or(0, |start| self.bytes.len() - start);
         length - self.deleted
     }
 
-    /// The bytes that do.
+    /// The size of the deletions in the open frame.
     pub(crate) fn deleted(&self) -> usize {
         self.deleted
     }
 
-    /// The same as [`Journal::touch`] for many slots, which a transaction may ask for again and again.
+    /// [`Journal::touch`] for many slots. It deduplicates, because a transaction can repeat it without limit.
     fn touch_all(&mut self, slots: impl Iterator<Item = u16>) {
         if self.touched.len() > 4 * usize::from(SLOTS) {
             self.touched.sort_unstable();
@@ -153,7 +152,7 @@ impl Journal {
         slots.for_each(|slot| self.touch(slot));
     }
 
-    /// Notes that a change in this slot follows.
+    /// Marks a slot as changed.
     #[inline]
     pub(crate) fn touch(&mut self, slot: u16) {
         if self.is_on {
@@ -161,10 +160,10 @@ impl Journal {
         }
     }
 
-    /// Forgets what was taken over.
+    /// Discards all frames.
     pub fn clear(&mut self) {
         self.bytes.clear();
-        // What a large value needed is not kept for ever.
+        // Release the capacity that a large value needed.
         self.bytes.shrink_to(KEPT);
         self.touched.clear();
         self.touched.shrink_to(KEPT / 8);
@@ -179,7 +178,7 @@ impl Journal {
         }
     }
 
-    /// Nothing is noted while a replica takes over what others noted.
+    /// Stops recording, for example while a replica applies frames. Returns the previous state.
     pub(crate) fn pause(&mut self) -> bool {
         std::mem::replace(&mut self.is_on, false)
     }
@@ -188,7 +187,7 @@ impl Journal {
         self.is_on = was_on;
     }
 
-    /// Where a change is to be written, if anybody wants to know it.
+    /// Starts a change and returns the buffer; `None` if recording is off.
     fn begin(&mut self, tag: u8, database: u8) -> Option<&mut Vec<u8>> {
         if !self.is_on {
             return None;
@@ -234,7 +233,7 @@ impl Journal {
         }
     }
 
-    /// A change as others wrote it.
+    /// Appends an already encoded change.
     fn copy(&mut self, raw: &[u8]) {
         if let (Some((tag, rest)), true) = (raw.split_first(), self.is_on) {
             self.begin(tag & 0x0f, tag >> 4);
@@ -259,7 +258,7 @@ impl Journal {
     }
 }
 
-/// Seven bits a byte, the lowest first.
+/// LEB128: seven bits per byte, lowest first.
 fn write_number(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
@@ -277,12 +276,12 @@ fn write_expiry(out: &mut Vec<u8>, expires: Option<Millis>) {
     write_number(out, expires.unwrap_or(0));
 }
 
-/// The changes of one request, or a piece of a copy: applied at once.
+/// The changes of one request, or a part of a snapshot. A frame is applied atomically.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a>(&'a [u8]);
 
 impl<'a> Frame<'a> {
-    /// One change after the other.
+    /// Decodes the changes in order.
     pub fn changes(self) -> impl Iterator<Item = Result<Change<'a>, Damaged>> {
         let mut rest = self.0;
         std::iter::from_fn(move || {
@@ -298,17 +297,17 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Splits a stream into its whole frames.
+/// An iterator over the complete frames of a byte stream.
 #[derive(Clone, Debug)]
 pub struct Frames<'a>(&'a [u8]);
 
-/// The whole frames of these bytes, from their beginning.
+/// Iterates over the complete frames at the start of these bytes.
 pub fn frames(bytes: &[u8]) -> Frames<'_> {
     Frames(bytes)
 }
 
 impl<'a> Frames<'a> {
-    /// What follows the last frame that was taken.
+    /// The bytes after the last returned frame.
     pub fn rest(&self) -> &'a [u8] {
         self.0
     }
@@ -325,7 +324,7 @@ impl<'a> Iterator for Frames<'a> {
     }
 }
 
-/// The slots that these frames change, some more than once.
+/// The slots that these frames change, with duplicates.
 pub(crate) fn touched(bytes: &[u8]) -> Vec<u16> {
     let changes = frames(bytes).flat_map(Frame::changes).map_while(Result::ok);
     let mut touched = Vec::new();
@@ -340,7 +339,7 @@ pub(crate) fn touched(bytes: &[u8]) -> Vec<u16> {
     touched
 }
 
-/// The changes in these frames that are about some slots; what empties everything empties them.
+/// Keeps only the changes to some slots. A flush becomes a drop of those slots.
 pub(crate) fn only(bytes: &[u8], slots: &Slots) -> Vec<u8> {
     let mut journal = Journal::new(true);
     for Frame(frame) in frames(bytes) {

@@ -1,7 +1,7 @@
-//! The cache without I/O.
+//! The Redis-compatible cache, without I/O.
 //!
-//! [`Engine`] answers Redis' commands from entries that it keeps within one budget of memory. It is given time and bytes, and
-//! hands back bytes: replies, and what changed ([`change`]) for whoever keeps a copy. [`slot`] says where keys lie.
+//! [`Engine`] executes Redis commands within one memory budget. It takes the time and request bytes, and returns replies and a
+//! journal of changes ([`change`]) for replicas. [`slot`] maps keys to hash slots, and [`cluster`] assigns slots to nodes.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod change;

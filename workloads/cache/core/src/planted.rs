@@ -1,41 +1,40 @@
-//! The bugs that simulators must find here (`quorate_planted`).
+//! Planted bugs that the simulator must find (`quorate_planted`).
 
 quorate_planted::bugs! {
-    /// A primary counts its lease from when it was granted, not from when it asked.
+    /// A primary counts its lease from the receipt of the grant, not from the sending of the renewal.
     LeaseFromReceipt,
-    /// The lease is looked at when a command comes, not when its reply leaves.
+    /// The lease is checked when a command arrives, not when its reply is sent.
     RepliesWithoutLease,
-    /// Another primary is appointed when the lease is over on a clock that runs like the primary's.
+    /// The controller does not allow for clock drift when it waits for a lease to expire.
     DriftForgotten,
-    /// A new ruler appoints primaries at once: what its predecessor granted is forgotten.
+    /// A new controller promotes immediately, ignoring the leases that its predecessor granted.
     RulerDoesNotWait,
-    /// A ruler grants by the map that it has, without asking the group whether it still reigns.
+    /// A controller grants leases from its local map, without a linearizable read.
     DeposedRulerGrants,
-    /// The map takes decisions of earlier rulers.
+    /// The map accepts decisions from earlier controller epochs.
     AnyReignDecides,
     /// Any replica may be promoted, in sync or not (Redis' `CLUSTER FAILOVER TAKEOVER`).
     PromotesAnybody,
-    /// A process is known by its name: an empty primary that comes back wipes its replicas (Redis without persistence).
+    /// Incarnations are ignored: a primary that restarts empty wipes its replicas (Redis without persistence).
     NameIsEnough,
-    /// A replica goes on taking frames of the primary before.
+    /// A replica keeps applying the previous primary's frames.
     OlderEpochTaken,
-    /// Writes are acknowledged by whoever happens to follow, not by all who may be promoted.
+    /// A write is acknowledged once any replica has it, not all failover candidates.
     AcknowledgedByAny,
-    /// A replica counts as in sync from when the map says so, not from when the primary asked for it.
+    /// The primary waits for a replica only once the map lists it in sync, not from the proposal on.
     JoinsAfterTheFact,
-    /// A replica whose history parted from the primary's resumes at its offset (Redis' partial resynchronisation by
-    /// offset alone).
+    /// A diverged replica gets a partial resync, because only its offset is compared.
     ResumesByOffset,
-    /// A copy is sent beside the frames, not in one order with them.
+    /// Snapshot chunks overtake earlier frames of the replication stream.
     CopyOvertakesFrames,
-    /// Where the backlog goes on in the middle of a copy, only what has changed since is sent anew, not the copy's rest.
+    /// When the backlog overruns a snapshot, only the changed slots are resent, not the rest of the snapshot.
     RestOfCopyForgotten,
-    /// Slots are answered for while they are handed over.
+    /// The source keeps serving slots while their migration commits.
     SlotsStayOpen,
-    /// A node counts as free as soon as it shall hold nothing (pods scaled in before their slots have moved).
+    /// A node is released as soon as the layout drops it (pods scaled in before their slots have migrated).
     NodesGoBeforeTheirKeys,
-    /// A wish for an earlier layout that comes late is taken for a new one.
+    /// A late, older layout replaces a newer one.
     OlderLayoutTaken,
-    /// A primary that gave its shard up goes on with it when a lease comes that was granted before.
+    /// A primary that has resigned resumes when an earlier lease grant arrives.
     TakesItsShardBack,
 }

@@ -1,42 +1,42 @@
-//! What a connection is to the engine.
+//! Per-connection client state.
 
 use quorate_resp::{Request, Version};
 
 use crate::engine::Watch;
 
-/// A client's state: one per connection, from its first byte to its last.
+/// The state of one client connection.
 #[derive(Clone, Debug, Default)]
 pub struct Session {
-    /// Its number, which no other connection has.
+    /// The unique client id.
     pub id: u64,
-    /// How it wants its replies.
+    /// The RESP version.
     pub version: Version,
-    /// Whether it said the password, or none is needed.
+    /// Whether the client has authenticated.
     pub is_known: bool,
-    /// Whether it reads from replicas, and so what may be old.
+    /// Whether READONLY allows possibly stale reads from replicas.
     pub readonly: bool,
-    /// What it calls itself.
+    /// The name from CLIENT SETNAME.
     pub name: Vec<u8>,
-    /// The name and the version of its library.
+    /// The library name and version from CLIENT SETINFO.
     pub library: [Vec<u8>; 2],
-    /// The database it has selected.
+    /// The selected database.
     pub database: u8,
-    /// How many replicas have what it wrote before EXEC: a WAIT among what that runs tells it.
+    /// The number of replicas that had the client's writes before EXEC. A WAIT in the transaction returns it.
     pub replicas: usize,
     pub(crate) transaction: Option<Transaction>,
     pub(crate) watched: Weighed<Watch>,
     pub(crate) replies: Replies,
 }
 
-/// What was queued since MULTI.
+/// The requests queued since MULTI.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transaction {
     pub requests: Weighed<Request>,
-    /// Whether one of them was refused: then none is run.
+    /// Whether a request was refused, so that EXEC fails.
     pub is_refused: bool,
 }
 
-/// A list that knows what it takes in memory: that is asked after each request.
+/// A vector that tracks its memory use, which is read after every request.
 #[derive(Clone, Debug)]
 pub(crate) struct Weighed<T> {
     items: Vec<T>,
@@ -53,21 +53,21 @@ impl<T> Default for Weighed<T> {
 }
 
 impl<T> Weighed<T> {
-    /// What the allocator takes for itself, of each.
+    /// The allocator's overhead per item.
     const OVERHEAD: usize = 48;
 
-    /// What one takes that holds so many bytes besides itself.
+    /// The memory of one item that owns `bytes` of heap.
     pub fn weight(bytes: usize) -> usize {
         bytes + size_of::<T>() + Self::OVERHEAD
     }
 
-    /// One more, which holds so many.
+    /// Appends an item that owns `bytes` of heap.
     pub fn push(&mut self, bytes: usize, item: T) {
         self.bytes += Self::weight(bytes);
         self.items.push(item);
     }
 
-    /// What all take.
+    /// The memory of all items.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -77,20 +77,20 @@ impl<T> Weighed<T> {
     }
 }
 
-/// What CLIENT REPLY chose.
+/// The mode set by CLIENT REPLY.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Replies {
     #[default]
     On,
-    /// None to the next request.
+    /// Skip the next request's reply.
     SkipNext,
-    /// None to this one.
+    /// Skip the current request's reply.
     Skip,
     Off,
 }
 
 impl Session {
-    /// A connection that has said nothing yet.
+    /// The state of a new connection.
     pub fn new(id: u64) -> Self {
         Self {
             id,
@@ -98,7 +98,7 @@ impl Session {
         }
     }
 
-    /// Whether CLIENT REPLY keeps the reply to the next request from it.
+    /// Whether CLIENT REPLY suppresses the next request's reply.
     pub fn is_silent(&self) -> bool {
         matches!(self.replies, Replies::Skip | Replies::Off)
     }
@@ -108,27 +108,27 @@ impl Session {
         self.transaction.is_some()
     }
 
-    /// A request was refused: between MULTI and EXEC none of the others is run then.
+    /// Makes the open transaction, if any, fail at EXEC.
     pub fn spoil(&mut self) {
         if let Some(transaction) = &mut self.transaction {
             transaction.is_refused = true;
         }
     }
 
-    /// Runs nothing of what was queued since MULTI, and watches nothing any more.
+    /// Discards the transaction and all watches.
     pub fn discard(&mut self) {
         self.transaction = None;
         self.watched = Weighed::default();
     }
 
-    /// What it holds in memory besides itself.
+    /// The heap memory in use.
     pub fn size(&self) -> usize {
         let queued = self.transaction.as_ref().map_or(0, |it| it.requests.bytes);
         let words = self.name.capacity() + self.library.iter().map(Vec::capacity).sum::<usize>();
         words + queued + self.watched.bytes
     }
 
-    /// As it was when it connected, but for its number.
+    /// RESET: restores the initial state, except for the id and library.
     pub(crate) fn reset(&mut self) {
         *self = Self {
             library: std::mem::take(&mut self.library),

@@ -1,17 +1,17 @@
-//! Slots as Redis Cluster has them: each key lies in one of 16384, and a cluster hands out whole slots.
+//! Redis Cluster's hash slots: each key belongs to one of 16384, and shards own whole slots.
 
 use std::fmt;
 use std::ops::Range;
 
-/// How many there are.
+/// The number of hash slots.
 pub const SLOTS: u16 = 16384;
 
-/// The slot of a key: the CRC16 of what stands between the first `{` and the next `}`, or of all of it.
+/// The slot of a key: the CRC16 of its hash tag, modulo [`SLOTS`].
 pub fn of(key: &[u8]) -> u16 {
     crc16(tag(key)) % SLOTS
 }
 
-/// What decides the slot: keys with equal tags lie together.
+/// The text between the first `{` and the next `}`, or the whole key if that is missing or empty.
 fn tag(key: &[u8]) -> &[u8] {
     let Some(open) = key.iter().position(|byte| *byte == b'{') else {
         return key;
@@ -61,52 +61,52 @@ impl Default for Slots {
 }
 
 impl Slots {
-    /// None of them.
+    /// The empty set.
     pub fn none() -> Self {
         Self(Box::new([0; 256]))
     }
 
-    /// All of them.
+    /// The set of all slots.
     pub fn all() -> Self {
         Self(Box::new([u64::MAX; 256]))
     }
 
-    /// Whether a slot is one of them. What is no slot is in no set.
+    /// Whether the set contains a slot. False for an out-of-range slot.
     pub fn contains(&self, slot: u16) -> bool {
         let word = self.0.get(usize::from(slot / 64));
         word.is_some_and(|word| word >> (slot % 64) & 1 == 1)
     }
 
-    /// Adds a slot; none is added that does not exist.
+    /// Adds a slot. An out-of-range slot is ignored.
     pub fn insert(&mut self, slot: u16) {
         if let Some(word) = self.0.get_mut(usize::from(slot / 64)) {
             *word |= 1 << (slot % 64);
         }
     }
 
-    /// Takes a slot out.
+    /// Removes a slot.
     pub fn remove(&mut self, slot: u16) {
         if let Some(word) = self.0.get_mut(usize::from(slot / 64)) {
             *word &= !(1 << (slot % 64));
         }
     }
 
-    /// How many they are.
+    /// The number of slots.
     pub fn len(&self) -> usize {
         self.0.iter().map(|word| word.count_ones() as usize).sum()
     }
 
-    /// Whether there is none.
+    /// Whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|word| *word == 0)
     }
 
-    /// Each of them, ascending.
+    /// The slots in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u16> {
         (0..SLOTS).filter(|slot| self.contains(*slot))
     }
 
-    /// The same as ranges, ascending, as few as possible.
+    /// The slots as maximal ranges, in ascending order.
     pub fn ranges(&self) -> impl Iterator<Item = Range<u16>> {
         let mut at = 0;
         std::iter::from_fn(move || {

@@ -1,11 +1,11 @@
-//! The words of a request: borrowed from a connection's buffer, or kept.
+//! The arguments of a request, either borrowed from a connection's buffer or owned.
 
 use std::ops::{Index, Range};
 
-/// Where a word lies in the bytes of its request.
+/// The byte range of an argument in its request.
 pub type Span = Range<u32>;
 
-/// The words of a request; the first is the command's name.
+/// The borrowed arguments of a request. The first is the command name.
 #[derive(Clone, Copy, Debug)]
 pub struct Args<'a> {
     bytes: &'a [u8],
@@ -17,23 +17,23 @@ impl<'a> Args<'a> {
         Self { bytes, spans }
     }
 
-    /// How many words there are.
+    /// The number of arguments.
     pub fn len(&self) -> usize {
         self.spans.len()
     }
 
-    /// Whether there is none: an empty line, which is not answered.
+    /// Whether there are no arguments: an empty line, which gets no reply.
     pub fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
 
-    /// A word, if there are so many.
+    /// An argument by index.
     pub fn get(&self, at: usize) -> Option<&'a [u8]> {
         let span = self.spans.get(at)?;
         self.bytes.get(span.start as usize..span.end as usize)
     }
 
-    /// All words from this one on.
+    /// The arguments from this index on.
     pub fn from(&self, at: usize) -> Args<'a> {
         Args {
             bytes: self.bytes,
@@ -41,7 +41,7 @@ impl<'a> Args<'a> {
         }
     }
 
-    /// One word after the other.
+    /// Iterates over the arguments.
     pub fn iter(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let bytes = self.bytes;
         self.spans
@@ -53,14 +53,14 @@ impl<'a> Args<'a> {
 impl Index<usize> for Args<'_> {
     type Output = [u8];
 
-    /// Panics where there is no such word: who asks has looked at the number of words.
+    /// Panics if the index is out of range. The caller must check the arity first.
     fn index(&self, at: usize) -> &[u8] {
         let span = &self.spans[at];
         &self.bytes[span.start as usize..span.end as usize]
     }
 }
 
-/// A request that is kept, as MULTI does, or that no client sent.
+/// An owned request: one queued by MULTI, or one built by the server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Request {
     bytes: Vec<u8>,
@@ -68,7 +68,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// A request of these words.
+    /// Builds a request from its arguments.
     pub fn of<W: AsRef<[u8]>>(words: impl IntoIterator<Item = W>) -> Self {
         let mut request = Self::default();
         for word in words {
@@ -77,19 +77,19 @@ impl Request {
         request
     }
 
-    /// One more word at the end.
+    /// Appends an argument.
     pub fn push(&mut self, word: &[u8]) {
         let start = self.bytes.len() as u32;
         self.bytes.extend_from_slice(word);
         self.spans.push(start..self.bytes.len() as u32);
     }
 
-    /// Its words.
+    /// The arguments.
     pub fn args(&self) -> Args<'_> {
         Args::new(&self.bytes, &self.spans)
     }
 
-    /// What it takes in memory.
+    /// The heap memory in use.
     pub fn size(&self) -> usize {
         self.bytes.capacity() + self.spans.capacity() * size_of::<Span>()
     }

@@ -1,8 +1,8 @@
-//! A request as a person types it: one line of words, quoted where they hold spaces.
+//! Inline commands, as typed in telnet: one line of space-separated, optionally quoted arguments.
 
 use crate::Request;
 
-/// Splits a line into words as Redis does; none if a quote is not closed, or is followed by more of the word.
+/// Splits a line as Redis does. Returns `None` if a quote is unclosed or is not followed by whitespace.
 pub(crate) fn split(line: &[u8], into: &mut Request) -> Option<()> {
     let mut rest = line;
     let mut word = Vec::new();
@@ -21,7 +21,7 @@ pub(crate) fn split(line: &[u8], into: &mut Request) -> Option<()> {
     }
 }
 
-/// Until a space; a quote may begin in the middle.
+/// Reads up to the next space. A quote may start in the middle of the argument.
 fn plain<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     while let [byte, tail @ ..] = rest {
         match byte {
@@ -82,7 +82,7 @@ fn single_quoted<'a>(mut rest: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]>
     }
 }
 
-/// A closing quote ends the word.
+/// A closing quote must end the argument.
 fn closed(rest: &[u8]) -> Option<&[u8]> {
     match rest.first() {
         Some(byte) if !byte.is_ascii_whitespace() => None,

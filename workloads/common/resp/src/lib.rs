@@ -1,6 +1,6 @@
-//! Redis' protocol for a server: [`Parser`] reads requests without a copy, [`Reply`] writes answers where they leave from.
+//! The server side of RESP, the Redis protocol: [`Parser`] reads requests without copying, and [`Reply`] writes replies.
 //!
-//! Without I/O: bytes are handed in, bytes are handed out. Whatever a client sends is bounded by [`Limits`].
+//! The crate does no I/O. [`Limits`] bounds all client input.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod args;

@@ -8,7 +8,7 @@ pub struct Decimal {
 }
 
 impl Decimal {
-    /// The digits of a number.
+    /// Formats a signed number.
     pub fn of(number: i64) -> Self {
         let mut decimal = Self::unsigned(number.unsigned_abs());
         if number < 0 {
@@ -18,7 +18,7 @@ impl Decimal {
         decimal
     }
 
-    /// The digits of a number that has no sign. The largest has 20 of them.
+    /// Formats an unsigned number, which has at most 20 digits.
     pub fn unsigned(mut number: u64) -> Self {
         let mut digits = [0; 20];
         let mut start = 20;
@@ -36,13 +36,13 @@ impl Decimal {
         }
     }
 
-    /// What to write.
+    /// The ASCII text.
     pub fn bytes(&self) -> &[u8] {
         &self.digits[self.start as usize..]
     }
 }
 
-/// Reads a number that is written the way [`Decimal`] writes it: no sign but `-`, no zeros in front, no spaces.
+/// Parses a canonical integer, as [`Decimal`] writes it: no `+`, no leading zeros and no spaces.
 pub fn integer(text: &[u8]) -> Option<i64> {
     let (negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),

@@ -1,26 +1,26 @@
-//! Reads requests from a connection's buffer, a piece at a time, without a copy.
+//! An incremental, zero-copy parser of RESP requests.
 
 use thiserror::Error;
 
 use crate::args::{Args, Request, Span};
 use crate::{inline, integer};
 
-/// The longest header or line that may come without its end.
+/// The maximum length of an inline command.
 const LINE: usize = 64 * 1024;
 
-/// How large a request may be. What is larger ends the connection.
+/// Size limits for requests. Exceeding one closes the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Words of a request.
+    /// The maximum number of arguments.
     pub arguments: usize,
-    /// Bytes of a word.
+    /// The maximum bytes per argument.
     pub bulk: usize,
-    /// Bytes of a whole request.
+    /// The maximum bytes per request.
     pub request: usize,
 }
 
 impl Limits {
-    /// For whoever has not yet said a password, as Redis has it.
+    /// The limits before authentication, as in Redis.
     pub const STRANGER: Self = Self {
         arguments: 10,
         bulk: 16 * 1024,
@@ -29,7 +29,7 @@ impl Limits {
 }
 
 impl Default for Limits {
-    /// As Redis has it, and requests of a gigabyte at most.
+    /// Redis's defaults, and at most 1 GiB per request.
     fn default() -> Self {
         Self {
             arguments: 1024 * 1024,
@@ -39,48 +39,48 @@ impl Default for Limits {
     }
 }
 
-/// What is no request. Answered in these words, then the connection is closed.
+/// A malformed request. The server sends this text and closes the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Malformed {
-    /// A word without its length.
+    /// An argument does not start with `$`.
     #[error("ERR Protocol error: expected '$', got '{}'", .0.escape_ascii())]
     ExpectedBulk(u8),
-    /// A number of words that is none, or is too large.
+    /// The argument count is invalid or too large.
     #[error("ERR Protocol error: invalid multibulk length")]
     Arguments,
-    /// A length that is none, or is too large.
+    /// A bulk length is invalid or too large.
     #[error("ERR Protocol error: invalid bulk length")]
     Bulk,
-    /// A line without end.
+    /// An inline command is too long.
     #[error("ERR Protocol error: too big inline request")]
     Line,
     /// A quote that is not closed.
     #[error("ERR Protocol error: unbalanced quotes in request")]
     Quotes,
-    /// Words that are allowed one by one, but too many bytes together.
+    /// The arguments together exceed the request limit.
     #[error("ERR Protocol error: too big request")]
     Request,
 }
 
-/// The state of a connection that is being read.
+/// The parser state of one connection.
 #[derive(Clone, Debug, Default)]
 pub struct Parser {
     limits: Limits,
-    /// The words found so far.
+    /// The arguments parsed so far.
     spans: Vec<Span>,
-    /// Behind what is understood of the request that is being read.
+    /// The offset after the parsed part of the current request.
     at: usize,
-    /// Words that are still to come; none while the first line is not read.
+    /// The number of arguments still to come; `None` before the header is parsed.
     missing: Option<usize>,
-    /// Bytes that the request has at least.
+    /// A lower bound on the current request's length.
     wants: usize,
-    /// The words of a line: they are unquoted, so they cannot lie where they came in.
+    /// The arguments of an inline command. Unquoting needs a copy.
     line: Option<Request>,
     whole: bool,
 }
 
 impl Parser {
-    /// At the beginning of a connection.
+    /// A parser for a new connection.
     pub fn new(limits: Limits) -> Self {
         Self {
             limits,
@@ -88,13 +88,13 @@ impl Parser {
         }
     }
 
-    /// Other limits from now on, as for a client that has said its password.
+    /// Changes the limits, for example after authentication.
     pub fn limit(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
-    /// Reads on. `bytes` begins where the last whole request ended, and holds what was there in the last call.
-    /// Returns how many bytes the request has when it is whole; its words are [`Parser::args`].
+    /// Continues parsing. `bytes` starts after the last complete request, and includes the bytes of the previous call.
+    /// Returns the request's length once it is complete. [`Parser::args`] then has its arguments.
     pub fn read(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
         if self.whole {
             self.begin();
@@ -151,7 +151,7 @@ impl Parser {
     }
 
     fn line(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
-        // What was looked at before has no end of line.
+        // The bytes before `at` were searched already.
         let Some(length) = bytes[self.at..].iter().position(|byte| *byte == b'\n') else {
             self.at = bytes.len();
             return match self.at > LINE {
@@ -173,7 +173,7 @@ impl Parser {
 
     fn begin(&mut self) {
         self.spans.clear();
-        // What one request with a million words needed is not kept for ever.
+        // Release the capacity that a request with very many arguments needed.
         if self.spans.capacity() > 1024 {
             self.spans = Vec::new();
         }
@@ -184,13 +184,12 @@ impl Parser {
         self.whole = false;
     }
 
-    /// How many bytes the request that is being read has at least, as far as it is known: a buffer of this size saves
-    /// growing it piece by piece.
+    /// A lower bound on the current request's length, so that the caller can size its buffer once.
     pub fn wants(&self) -> usize {
         self.wants
     }
 
-    /// The words of the request that the last call of [`Parser::read`] found whole in these bytes.
+    /// The arguments of the request that the last [`Parser::read`] completed in these bytes.
     pub fn args<'a>(&'a self, bytes: &'a [u8]) -> Args<'a> {
         match &self.line {
             Some(request) => request.args(),
@@ -198,15 +197,15 @@ impl Parser {
         }
     }
 
-    /// What it takes in memory besides itself.
+    /// The heap memory in use.
     pub fn size(&self) -> usize {
         self.spans.capacity() * size_of::<Span>() + self.line.as_ref().map_or(0, Request::size)
     }
 }
 
-/// The number of a line like `$12`, and where the next line begins; none if its end has not come yet.
+/// Parses a header such as `$12`. Returns the number and the next line's offset, or `None` if the line is incomplete.
 fn header(bytes: &[u8], at: usize, fault: Malformed) -> Result<Option<(i64, usize)>, Malformed> {
-    // No number has more digits: a longer line is none, however long it becomes.
+    // No valid number is longer, so a longer line fails without waiting for its end.
     const DIGITS: usize = 20;
     let line = &bytes[at + 1..];
     let Some(length) = line.iter().take(DIGITS + 1).position(|byte| *byte == b'\r') else {
@@ -230,7 +229,7 @@ mod tests {
 
     type Words = Vec<Vec<u8>>;
 
-    /// All requests in these bytes that come in such pieces.
+    /// Parses all requests, feeding the bytes in pieces of this size.
     fn requests(bytes: &[u8], piece: usize) -> Result<Vec<Words>, Malformed> {
         let mut parser = Parser::new(Limits::default());
         let (mut start, mut found) = (0, Vec::new());

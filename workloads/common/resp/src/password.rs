@@ -1,6 +1,6 @@
-//! What `AUTH` says, held against what it should.
+//! The password check for `AUTH`.
 
-/// Looks at all of a password, so that the time tells nothing of it.
+/// Compares in constant time, so that timing reveals nothing about the password.
 #[must_use]
 pub fn is_password(said: &[u8], password: &[u8]) -> bool {
     let differs = said.iter().chain(std::iter::repeat(&0)).zip(password);

@@ -1,33 +1,33 @@
-//! Writes replies at the end of a connection's output.
+//! Encodes RESP replies into a connection's output buffer.
 
 use std::fmt::Display;
 use std::io::Write;
 
 use crate::Decimal;
 
-/// Which protocol a client speaks; HELLO changes it.
+/// The client's protocol version. HELLO changes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Version {
-    /// What a client speaks that says nothing.
+    /// The default.
     #[default]
     Resp2,
     /// With maps, sets, doubles and pushes.
     Resp3,
 }
 
-/// Writes one reply after the other in the client's version. What version 2 lacks takes the form that Redis gives it.
+/// A reply writer. For RESP2 clients, RESP3 types are downgraded as Redis does it.
 #[derive(Debug)]
 pub struct Reply<'a> {
-    /// Where to write, at the end.
+    /// The buffer to append to.
     pub out: &'a mut Vec<u8>,
-    /// In which protocol.
+    /// The protocol version.
     pub version: Version,
     end: usize,
     left_out: usize,
 }
 
 impl<'a> Reply<'a> {
-    /// Replies to a client that speaks this version.
+    /// A writer for a client with this version.
     pub fn new(out: &'a mut Vec<u8>, version: Version) -> Self {
         Self {
             out,
@@ -37,18 +37,18 @@ impl<'a> Reply<'a> {
         }
     }
 
-    /// Leaves strings and numbers out by which the output would be longer than this: a few words can ask for gigabytes.
+    /// Omits strings and numbers that would grow the buffer beyond `end`. A short request can ask for gigabytes.
     #[must_use]
     pub fn until(self, end: usize) -> Self {
         Self { end, ..self }
     }
 
-    /// How many bytes were left out. If any, what was written must not be sent.
+    /// The number of omitted bytes. If it is not zero, the output must not be sent.
     pub fn left_out(&self) -> usize {
         self.left_out
     }
 
-    /// Whether there is room for so many bytes more; if not, they count as left out.
+    /// Whether this many more bytes fit. If not, they count as omitted.
     fn takes(&mut self, bytes: usize) -> bool {
         let fits = self.out.len() + bytes <= self.end;
         if !fits {
@@ -78,12 +78,12 @@ impl<'a> Reply<'a> {
         self.out.extend_from_slice(b"+OK\r\n");
     }
 
-    /// A status in one line.
+    /// A simple string.
     pub fn simple(&mut self, text: &str) {
         self.line(b'+', text);
     }
 
-    /// An error with its code in front: `ERR no such key`.
+    /// An error that starts with its code, such as `ERR no such key`.
     pub fn error(&mut self, error: impl Display) {
         self.line(b'-', error);
     }
@@ -92,7 +92,7 @@ impl<'a> Reply<'a> {
         let start = self.out.len();
         self.out.push(kind);
         self.write(format_args!("{text}"));
-        // A line has no second one, whatever a client's words put into it.
+        // The text may contain client input, which must not break the line.
         for byte in &mut self.out[start..] {
             if matches!(byte, b'\r' | b'\n') {
                 *byte = b' ';
@@ -110,12 +110,12 @@ impl<'a> Reply<'a> {
         let _ = self.out.write_fmt(text);
     }
 
-    /// A whole number.
+    /// An integer.
     pub fn integer(&mut self, number: i64) {
         self.header(b':', number);
     }
 
-    /// A string of any bytes.
+    /// A bulk string.
     pub fn bulk(&mut self, bytes: &[u8]) {
         self.header(b'$', bytes.len() as i64);
         if !self.takes(bytes.len() + 2) {
@@ -126,29 +126,29 @@ impl<'a> Reply<'a> {
         self.out.extend_from_slice(b"\r\n");
     }
 
-    /// A string of what something shows as.
+    /// A bulk string of a displayed value.
     pub fn text(&mut self, text: impl Display) {
         self.bulk(text.to_string().as_bytes());
     }
 
-    /// No value where one could be.
+    /// A null bulk string.
     pub fn null(&mut self) {
         self.out
             .extend_from_slice(if self.is_old() { b"$-1\r\n" } else { b"_\r\n" });
     }
 
-    /// No value where an array could be.
+    /// A null array.
     pub fn null_array(&mut self) {
         self.out
             .extend_from_slice(if self.is_old() { b"*-1\r\n" } else { b"_\r\n" });
     }
 
-    /// So many replies follow that belong together.
+    /// An array header. The elements follow.
     pub fn array(&mut self, length: usize) {
         self.header(b'*', length as i64);
     }
 
-    /// So many pairs of replies follow.
+    /// A map header. The keys and values follow.
     pub fn map(&mut self, pairs: usize) {
         match self.is_old() {
             true => self.header(b'*', pairs as i64 * 2),
@@ -156,17 +156,17 @@ impl<'a> Reply<'a> {
         }
     }
 
-    /// So many different replies follow, in no order.
+    /// A set header. The elements follow.
     pub fn set(&mut self, length: usize) {
         self.header(if self.is_old() { b'*' } else { b'~' }, length as i64);
     }
 
-    /// So many replies follow that the client did not ask for.
+    /// The header of an out-of-band push. The elements follow.
     pub fn push(&mut self, length: usize) {
         self.header(if self.is_old() { b'*' } else { b'>' }, length as i64);
     }
 
-    /// A number with a fraction.
+    /// A double.
     pub fn double(&mut self, number: f64) {
         match self.is_old() {
             true => self.text(number),
@@ -176,7 +176,7 @@ impl<'a> Reply<'a> {
         }
     }
 
-    /// Yes or no.
+    /// A boolean.
     pub fn boolean(&mut self, yes: bool) {
         let reply = match (self.is_old(), yes) {
             (true, true) => b":1\r\n",
@@ -187,7 +187,7 @@ impl<'a> Reply<'a> {
         self.out.extend_from_slice(reply);
     }
 
-    /// Text for a person to read, with its lines.
+    /// A verbatim string: multi-line text for display.
     pub fn verbatim(&mut self, text: &str) {
         if self.is_old() {
             return self.bulk(text.as_bytes());

@@ -1,4 +1,4 @@
-//! What nodes and controllers say to each other. Any message may be lost, come late or twice.
+//! Cluster bus messages between nodes and controllers. Any message may be lost, delayed or duplicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -8,92 +8,92 @@ use bytes::Bytes;
 use super::map::{Contact, Id, Map, Name};
 use super::wire::{Malformed, wire};
 
-/// The longest message: a value of the largest size fits.
+/// The maximum message size. It fits the largest value.
 pub const MAX_FRAME: usize = (512 << 20) + (64 << 10);
 
-/// A message and who sent it.
+/// A message with its sender.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
-    /// The process.
+    /// The sending process.
     pub from: Id,
-    /// What it says.
+    /// The message.
     pub message: Message,
 }
 wire!(struct Envelope { from, message });
 
 impl Envelope {
-    /// Its bytes.
+    /// Encodes the envelope.
     pub fn encode(&self) -> Bytes {
         super::wire::encode(self)
     }
 
-    /// Reads what [`Self::encode`] wrote.
+    /// Decodes the output of [`Self::encode`].
     ///
     /// # Errors
-    /// When it did not.
+    /// The bytes are not a valid envelope.
     pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         super::wire::decode(bytes)
     }
 }
 
-/// By who shall take it in.
+/// A bus message, by recipient.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// The controller beside the group's member.
+    /// From a node to a controller.
     Ask(Ask),
-    /// The node.
+    /// From a controller to a node.
     Tell(Tell),
-    /// The node: replication.
+    /// From a node to a node.
     Stream(Stream),
 }
 wire!(enum Message { 1 Ask(ask), 2 Tell(tell), 3 Stream(stream) });
 
-/// What a node asks a controller.
+/// A request from a node to a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ask {
-    /// To have its name.
+    /// Registers the process under its pod name.
     Register {
-        /// The process that has it now.
+        /// The incarnation that currently has the name.
         replaces: Option<u64>,
-        /// Where clients find the node.
+        /// The address for clients.
         contact: Contact,
     },
-    /// To go on as what it is.
+    /// Heartbeat. For a primary it also renews the lease.
     Renew {
-        /// When this was sent, on the node's clock in microseconds.
+        /// The send time on the node's clock, in microseconds.
         sent: u64,
-        /// The version of the map that it has.
+        /// The node's map version.
         version: u64,
-        /// How far its data is, if it is whole.
+        /// The node's replication position; `None` if its data is incomplete.
         position: Option<Position>,
     },
-    /// To note who holds all that it acknowledged: see [`super::Command::Sync`].
+    /// Changes the in-sync set: see [`super::Command::UpdateInSync`].
     Sync {
         /// The shard.
         shard: u32,
         /// The primary's epoch.
         epoch: u64,
-        /// The revision that it replaces.
+        /// The revision to replace.
         revision: u64,
-        /// Those who do.
+        /// The new in-sync set.
         in_sync: BTreeMap<Name, u64>,
     },
-    /// To appoint another primary at once: it answers nobody any more.
+    /// Requests an immediate failover. The primary has already stopped serving.
     Resign {
         /// The shard.
         shard: u32,
-        /// The epoch that it gives up.
+        /// The epoch that the primary gives up.
         epoch: u64,
     },
-    /// To note that slots have arrived: see [`super::Command::Hand`].
+    /// Commits a slot migration: see [`super::Command::FinishMigration`].
     Hand {
-        /// The shard that had them.
+        /// The source shard.
         shard: u32,
-        /// Its primary's epoch.
+        /// The source primary's epoch.
         epoch: u64,
-        /// Which gift it was.
+        /// The migration's id.
         gift: u64,
-        /// The epoch of the primary that took them.
+        /// The importing primary's epoch.
         to_epoch: u64,
     },
 }
@@ -106,7 +106,7 @@ wire!(enum Ask {
 });
 
 impl Ask {
-    /// Requests [`Tell::Failed`].
+    /// Requests [`ControllerResponse::Failed`].
     ///
     /// A member of an earlier release closes the connection on an unknown variant, but ignores a resignation from a shard that
     /// does not exist. With this encoding the request is safe to send to any controller, and the new variant only reaches
@@ -117,27 +117,27 @@ impl Ask {
     };
 }
 
-/// What a controller tells a node.
+/// A message from a controller to a node. `Map` and `ReportPosition` are also sent unsolicited.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Tell {
-    /// The map.
+    /// The current cluster map.
     Map(Arc<Map>),
-    /// Who decides, as far as the sender knows.
+    /// The active controller, as far as the sender knows.
     Ruler(Option<Name>),
-    /// It is the shard's primary for a lease that began when it asked.
+    /// Grants the primary a lease, which starts at the send time of its renewal.
     Lease {
-        /// The process that asked.
+        /// The incarnation that sent the renewal.
         to: u64,
-        /// When it asked, on its own clock.
+        /// The renewal's send time, on the primary's clock.
         sent: u64,
         /// The shard.
         shard: u32,
         /// The epoch.
         epoch: u64,
     },
-    /// It shall renew now: how far it is matters.
+    /// Asks the node to renew now, because a failover needs its replication position.
     Report,
-    /// The processes that have stopped renewing. Sent only in response to [`Ask::FAILURES`].
+    /// The processes that have stopped renewing. Sent only in response to [`ControllerRequest::FAILURES`].
     Failed(BTreeSet<Id>),
 }
 wire!(enum Tell {
@@ -148,64 +148,64 @@ wire!(enum Tell {
     5 Failed(failed),
 });
 
-/// A place in a shard's history: so many bytes of what the primary of this epoch wrote or took over.
+/// A position in a shard's replication stream, like Redis's replication ID and offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// The epoch.
+    /// The epoch of the primary that wrote or inherited the stream.
     pub epoch: u64,
-    /// The bytes.
+    /// The replication offset, in bytes.
     pub offset: u64,
 }
 wire!(struct Position { epoch, offset });
 
-/// Replication inside a shard.
+/// A message of replication or slot migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stream {
-    /// A replica wants what follows on its position, or everything.
+    /// A replica requests a partial resync from its position, or a full resync.
     Follow {
         /// The primary's epoch.
         epoch: u64,
-        /// Rises with each time it asks.
+        /// Identifies the stream. It increases with each request.
         ask: u64,
-        /// How far it is, if it is whole.
+        /// The replica's position; `None` if its data is incomplete.
         position: Option<Position>,
     },
-    /// A primary answers, in pieces.
+    /// One message of the primary's stream.
     Feed {
-        /// The process that asked.
+        /// The incarnation that requested the stream.
         to: u64,
         /// The primary's epoch.
         epoch: u64,
-        /// What it asked.
+        /// The stream that this message belongs to.
         ask: u64,
-        /// The piece's number; none may be missing.
+        /// The sequence number. The receiver accepts no gaps.
         number: u64,
-        /// The piece.
+        /// The content.
         piece: Piece,
     },
-    /// A replica has taken in all pieces before `next`.
+    /// A replica has applied all messages before `next`.
     Ack {
         /// The primary's epoch.
         epoch: u64,
-        /// What it asked.
+        /// The acknowledged stream.
         ask: u64,
-        /// The first piece that it lacks.
+        /// The next expected sequence number.
         next: u64,
     },
-    /// A replica ends.
+    /// A replica is shutting down.
     Bye {
         /// The primary's epoch.
         epoch: u64,
     },
-    /// The primary of another shard wants the slots that the map gives it.
+    /// An importing primary requests the slots that the map migrates to it.
     Take {
-        /// The epoch of the primary that has them.
+        /// The migrating primary's epoch.
         epoch: u64,
-        /// Rises with each time it asks.
+        /// Identifies the stream. It increases with each request.
         ask: u64,
-        /// Which gift it takes.
+        /// The migration's id.
         gift: u64,
-        /// Its own epoch.
+        /// The importing primary's epoch.
         to_epoch: u64,
     },
 }
@@ -217,30 +217,30 @@ wire!(enum Stream {
     5 Take { epoch, ask, gift, to_epoch },
 });
 
-/// A piece of what a primary sends.
+/// The content of a [`ReplicationMessage::Data`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
-    /// Frames follow on the replica's own position.
+    /// Starts a partial resync: frames continue from the replica's position.
     Resume {
-        /// Which is this.
+        /// The replica's offset.
         offset: u64,
     },
-    /// A copy of everything follows: what the replica has goes.
+    /// Starts a full resync: the replica discards its data, and a snapshot follows.
     Begin {
-        /// Where the history stands.
+        /// The primary's replication offset.
         offset: u64,
     },
-    /// Frames of the copy; they do not count.
+    /// Snapshot frames. They do not advance the replication offset.
     Copy(Bytes),
-    /// The copy is whole.
+    /// The snapshot is complete.
     Whole,
-    /// Frames of the history.
+    /// Frames of the replication stream.
     Frames(Bytes),
-    /// The primary is there.
+    /// Keeps an idle stream alive.
     Idle,
-    /// A copy of what has changed follows: what else the replica has stays.
+    /// Starts a snapshot of the changed slots only. The replica keeps its other slots.
     Renew {
-        /// Where the history stands.
+        /// The primary's replication offset.
         offset: u64,
     },
 }

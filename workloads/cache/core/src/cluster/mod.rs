@@ -1,43 +1,42 @@
-//! The cluster: who holds which slots, and what makes it safe that somebody answers for them.
+//! Cluster mode: slot ownership, leases, replication, failover and slot migration.
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `map` | what the raft group agrees on: nodes, shards, primaries, who is in sync |
-//! | `controller` | runs beside the group: grants leases, appoints primaries |
+//! | `map` | the state in the Raft group: nodes, shards, primaries, in-sync sets |
+//! | `controller` | runs beside the group: grants leases, promotes primaries |
 //! | `node` | runs beside the engine: role, lease, replication |
-//! | `bus` | what they say to each other |
+//! | `bus` | the messages between them |
 //!
-//! # What always holds
+//! # Invariants
 //! 1. **One primary.** Of two primaries of a slot at most one acknowledges at any time.
-//! 2. **Nothing acknowledged is lost** (`acknowledge: replica`) while one of the processes that the map lists in sync keeps
-//!    its memory, and two are listed before anything is acknowledged. With `acknowledge: primary` what no replica had is
-//!    lost with its primary.
-//! 3. **Nothing is served that was never written**, nor from a copy that is not whole.
+//! 2. **No acknowledged write is lost** (`acknowledge: replica`) while one in-sync process keeps its memory. At least two are
+//!    in sync before a write is acknowledged. With `acknowledge: primary`, unreplicated writes are lost with the primary.
+//! 3. **No value is served that was never written**, and none from an incomplete snapshot.
 //!
-//! # Why one primary acknowledges: who waits for whom, on whose clock
-//! A primary P of epoch *e* answers only before `sent + lease`, on its own boot-time clock, where `sent` is when it sent the
-//! renewal that was granted. It looks when a reply could leave, never only when the command came.
+//! # Why only one primary acknowledges
+//! A primary P of epoch *e* replies only before `sent + lease` on its own boot-time clock, where `sent` is the send time of the
+//! granted renewal. It checks the lease when the reply is about to be sent, not only when the command arrives.
 //!
-//! The controller C that granted it had received the renewal at some `received` after `sent`, and asked the group for a
-//! linearizable read after that. It granted as the map of that read said that C reigns and P is the primary of *e*.
+//! The controller C received that renewal at `received`, after `sent`, and then started a linearizable read. It granted the
+//! lease because the map of that read showed C as the active controller and P as the primary of *e*.
 //!
-//! Another primary begins with `Promote`, which the map takes only under the reign in which it was decided.
-//! - **C itself decided.** It proposes it when `lease x (1 + drift)` have passed on its clock since the latest `received`, and
-//!   grants P nothing from the proposal on until it has seen the map after it. `drift` bounds how much faster its clock runs
-//!   than P's, so P's lease is over. If nobody knows what became of the proposal, C begins a new reign, which ends it.
-//! - **Another, D, decided.** The map has `Reign` of D. C's read did not show it, so it was not committed when C had received
-//!   the renewal, and D saw it later than that. D waits `lease x (1 + drift)` from when it saw it. So a deposed
-//!   leader of the group may grant for as long as it likes: what it grants is over before its successor's first decision.
-//!   Where the group's leader is does not matter for safety at all.
+//! A new primary needs `Promote`, which the map accepts only in the controller epoch in which it was decided.
+//! - **C decided.** It proposes once `lease x (1 + drift)` has passed on its clock since the latest `received`, and grants P
+//!   nothing until it has seen the resulting map. `drift` bounds how much faster C's clock runs than P's, so P's lease has
+//!   expired. If the proposal's outcome is unknown, C starts a new controller epoch, which fences it.
+//! - **Another controller D decided.** The map has D's `Activate`. C's read did not show it, so it was not committed when C
+//!   received the renewal, and D saw it later than that. D waits `lease x (1 + drift)` from when it saw it. So every lease
+//!   that a deposed controller grants expires before its successor's first promotion. Safety does not depend on which member
+//!   is the Raft leader.
 //!
-//! # Why nothing acknowledged is lost
-//! See `node::primary`: a write is acknowledged when everybody holds it who may be promoted. Beside that:
-//! - A replica is told to forget its data (a full synchronisation) only when the map lists it no more.
-//! - A process is known by its incarnation: one that restarted holds nothing until the map says so, and takes its name over
-//!   only from the process that the map named before. So an empty primary that comes back cannot wipe its replicas.
-//! - Slots change hands in one step of the map, when the new shard has everything of them, and its replicas too. Until then
-//!   they are the old one's, which answers for them no more from before it asked for that step: see `node::giver`.
-//! - A shard begins anew without its keys only when all that were listed in sync are known to have lost their memory.
+//! # Why no acknowledged write is lost
+//! A write is acknowledged when every failover candidate has it (`node::primary`). In addition:
+//! - A replica discards its data for a full resync only after it has left the in-sync set.
+//! - A process is identified by its incarnation. A restarted one has no role until the map gives it one, and replaces only the
+//!   incarnation that the map named before. So a primary that restarts empty cannot wipe its replicas.
+//! - Slot ownership changes in one map command, after the target and its replicas have all the data. The source stops serving
+//!   the slots before it requests that command (`node::migrating`).
+//! - A shard restarts empty only when all in-sync processes are known to have lost their memory.
 
 mod bus;
 mod controller;

@@ -1,4 +1,4 @@
-//! What the parts of a cluster are told once.
+//! Cluster settings.
 
 use std::time::Duration;
 
@@ -7,33 +7,33 @@ use super::map::Name;
 /// When a write is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Acknowledge {
-    /// When the primary has it: what no replica has yet is lost with the primary.
+    /// When the primary has it. Unreplicated writes are lost with the primary.
     #[default]
     Primary,
-    /// When all replicas in sync have it too, one at least: no single failure loses it.
+    /// When all in-sync replicas, and at least one, have it too. No single failure loses it.
     Replica,
 }
 
-/// Times, limits and who votes. All nodes of a cluster have the same.
+/// Timeouts, limits and Raft voters. They must be equal on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// How long a primary may answer after it asked for its lease.
+    /// How long a primary may serve after it sent a granted renewal.
     pub lease: Duration,
     /// By how many percent the fastest clock may run ahead of the slowest.
     pub drift_percent: u32,
-    /// How often nodes ask.
+    /// The interval between renewals.
     pub renew_every: Duration,
-    /// After so long without a word a replica, or its primary, counts as gone.
+    /// A replica or primary counts as disconnected after this much silence.
     pub silence: Duration,
     /// When writes are acknowledged.
     pub acknowledge: Acknowledge,
-    /// How many bytes of the history are kept for replicas that come back.
+    /// The size of the replication backlog, in bytes.
     pub backlog: u64,
-    /// About how many bytes of a full synchronisation are sent at once.
+    /// The approximate size of one snapshot message.
     pub copy_bytes: usize,
-    /// The nodes beside which the group's members run.
+    /// The nodes that run the Raft members.
     pub group: Vec<Name>,
-    /// How long the first nodes wait for the others before slots are given out.
+    /// How long the controller waits for all nodes before it creates the first shards.
     pub gather: Duration,
 }
 
@@ -54,16 +54,16 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// Says what is wrong.
+    /// Validates the settings.
     ///
     /// # Errors
-    /// The first setting that does not fit.
+    /// Describes the first invalid setting.
     pub fn validate(&self) -> Result<(), &'static str> {
         let wrong = [
-            (self.group.is_empty(), "some node must vote"),
+            (self.group.is_empty(), "the Raft group needs at least one voter"),
             (
                 self.renew_every.is_zero(),
-                "leases must be renewed after some time",
+                "the lease renewal interval must not be zero",
             ),
             (
                 self.lease < self.renew_every * 3,
@@ -71,11 +71,11 @@ impl Settings {
             ),
             (
                 self.silence < self.renew_every * 2,
-                "silence must last for two renewals",
+                "the replication timeout must last for two renewals",
             ),
             (
                 self.drift_percent > 50,
-                "clocks that differ by half are no clocks",
+                "the clock drift must be at most 50 percent",
             ),
         ];
         let wrong = wrong.iter().find(|(is_wrong, _)| *is_wrong);
@@ -87,7 +87,7 @@ impl Settings {
         self.silence * 3
     }
 
-    /// How long a controller waits before nobody can hold a lease that was asked for before.
+    /// How long a controller waits for a lease to expire, allowing for clock drift.
     pub(super) fn lapse(&self) -> Duration {
         self.lease + self.lease * self.drift_percent / 100
     }

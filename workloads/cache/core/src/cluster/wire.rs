@@ -1,6 +1,5 @@
-//! Bytes of everything that leaves a process: little, bounded and without a schema of its own. Whole numbers are
-//! varints, lists and texts carry their length, an enum its variant's place. Whoever reads makes no room for more than
-//! there are bytes.
+//! The binary encoding of bus messages and the cluster map. It has no schema: integers are varints, lists and strings are
+//! length-prefixed, and enums start with a tag. The decoder allocates in proportion to the input, never to a declared length.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,18 +8,18 @@ use bytes::{Buf, Bytes};
 
 use crate::slot::{SLOTS, Slots};
 
-/// What was read is not what this version writes.
+/// A decoding error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed: {0}")]
 pub struct Malformed(pub &'static str);
 
-/// Something with bytes.
+/// A type with a binary encoding.
 pub(super) trait Wire: Sized {
     fn put(&self, out: &mut Vec<u8>);
     fn take(input: &mut Bytes) -> Result<Self, Malformed>;
 }
 
-/// The version of all these formats; it stands at the beginning.
+/// The format version: the first byte of every encoding.
 const VERSION: u8 = 1;
 
 pub(super) fn encode(value: &impl Wire) -> Bytes {
@@ -31,12 +30,12 @@ pub(super) fn encode(value: &impl Wire) -> Bytes {
 
 pub(super) fn decode<T: Wire>(mut bytes: Bytes) -> Result<T, Malformed> {
     if u8::take(&mut bytes)? != VERSION {
-        return Err(Malformed("another version"));
+        return Err(Malformed("unsupported version"));
     }
     let value = T::take(&mut bytes)?;
     match bytes.is_empty() {
         true => Ok(value),
-        false => Err(Malformed("bytes behind the end")),
+        false => Err(Malformed("trailing bytes")),
     }
 }
 
@@ -46,7 +45,7 @@ impl Wire for u8 {
     }
 
     fn take(input: &mut Bytes) -> Result<Self, Malformed> {
-        input.try_get_u8().map_err(|_| Malformed("cut short"))
+        input.try_get_u8().map_err(|_| Malformed("truncated"))
     }
 }
 
@@ -101,7 +100,7 @@ impl Wire for bool {
         match u8::take(input)? {
             0 => Ok(false),
             1 => Ok(true),
-            _ => Err(Malformed("neither yes nor no")),
+            _ => Err(Malformed("invalid boolean")),
         }
     }
 }
@@ -116,7 +115,7 @@ impl Wire for Bytes {
         let length = usize::try_from(u64::take(input)?).unwrap_or(usize::MAX);
         match length <= input.len() {
             true => Ok(input.split_to(length)),
-            false => Err(Malformed("cut short")),
+            false => Err(Malformed("truncated")),
         }
     }
 }
@@ -125,7 +124,7 @@ fn text(input: &mut Bytes) -> Result<Bytes, Malformed> {
     let bytes = <Bytes as Wire>::take(input)?;
     match std::str::from_utf8(&bytes) {
         Ok(_) => Ok(bytes),
-        Err(_) => Err(Malformed("no text")),
+        Err(_) => Err(Malformed("invalid UTF-8")),
     }
 }
 
@@ -136,7 +135,7 @@ impl Wire for String {
     }
 
     fn take(input: &mut Bytes) -> Result<Self, Malformed> {
-        String::from_utf8(text(input)?.into()).map_err(|_| Malformed("no text"))
+        String::from_utf8(text(input)?.into()).map_err(|_| Malformed("invalid UTF-8"))
     }
 }
 
@@ -148,7 +147,7 @@ impl Wire for Arc<str> {
 
     fn take(input: &mut Bytes) -> Result<Self, Malformed> {
         let bytes = text(input)?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| Malformed("no text"))?;
+        let text = std::str::from_utf8(&bytes).map_err(|_| Malformed("invalid UTF-8"))?;
         Ok(text.into())
     }
 }
@@ -197,7 +196,7 @@ fn put_all<T: Wire>(all: impl ExactSizeIterator<Item = T>, out: &mut Vec<u8>) {
     }
 }
 
-/// Each takes a byte at least, so a length that lies ends with the bytes.
+/// Each item takes at least one byte, so an oversized length fails at the end of the input.
 fn take_all<T: Wire, C: Default + Extend<T>>(input: &mut Bytes) -> Result<C, Malformed> {
     let mut all = C::default();
     for _ in 0..u64::take(input)? {
@@ -252,7 +251,7 @@ impl Wire for Slots {
         let mut slots = Slots::default();
         for (start, end) in Vec::<(u16, u16)>::take(input)? {
             if start >= end || end > SLOTS {
-                return Err(Malformed("no slots"));
+                return Err(Malformed("invalid slot range"));
             }
             slots.extend(start..end);
         }
@@ -260,7 +259,7 @@ impl Wire for Slots {
     }
 }
 
-/// The fields of a struct, or the variants of an enum, in their order.
+/// Implements `Wire` for a struct or enum. Fields are encoded in the listed order.
 macro_rules! wire {
     (struct $name:ident { $($field:ident),* $(,)? }) => {
         impl $crate::cluster::wire::Wire for $name {
@@ -330,6 +329,6 @@ mod tests {
     fn a_length_that_lies_ends_with_the_bytes() {
         let mut lie = vec![VERSION];
         u64::MAX.put(&mut lie);
-        assert_eq!(decode::<Vec<u64>>(lie.into()), Err(Malformed("cut short")));
+        assert_eq!(decode::<Vec<u64>>(lie.into()), Err(Malformed("truncated")));
     }
 }

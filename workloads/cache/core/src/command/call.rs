@@ -1,4 +1,4 @@
-//! A request that is being run, and what its command may use.
+//! The context of a running command: arguments, reply writer and engine state.
 
 use quorate_resp::{Args, Reply, integer};
 
@@ -21,17 +21,17 @@ pub(crate) struct Call<'a> {
     pub jitter_percent: u8,
     pub password: Option<&'a [u8]>,
     pub in_cluster: bool,
-    /// What it answers for.
+    /// The slots that this node serves.
     pub served: &'a Slots,
 }
 
 impl<'a> Call<'a> {
-    /// A word of the request, of which there are so many: the command's arity says so.
+    /// An argument by index. The arity check guarantees that it exists.
     pub fn word(&self, at: usize) -> &'a [u8] {
         self.args.get(at).unwrap_or_default()
     }
 
-    /// A word as a key of the selected database.
+    /// An argument as a key of the selected database.
     pub fn key(&self, at: usize) -> Key<'a> {
         self.named(self.word(at))
     }
@@ -44,7 +44,7 @@ impl<'a> Call<'a> {
         integer(self.word(at)).ok_or(Refusal::NotInteger)
     }
 
-    /// Whether a word is this one, in any case.
+    /// Compares an argument case-insensitively.
     pub fn says(&self, at: usize, word: &str) -> bool {
         self.word(at).eq_ignore_ascii_case(word.as_bytes())
     }
@@ -60,19 +60,19 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Where a value lies that is read, if the key has one.
+    /// Looks up a key for reading and checks its type. Counts a hit or a miss.
     pub fn read(&mut self, key: &Key<'_>, kind: Kind) -> Result<Option<Place>, Refusal> {
         let place = self.space.read(key);
         self.is_a(place, kind)
     }
 
-    /// Where a value lies that is to be changed, if the key has one.
+    /// Looks up a key for writing and checks its type.
     pub fn look(&mut self, key: &Key<'_>, kind: Kind) -> Result<Option<Place>, Refusal> {
         let place = self.space.look(key);
         self.is_a(place, kind)
     }
 
-    /// Answers with a string's value, or with none.
+    /// Replies with a string's value, or null.
     pub fn tell(&mut self, place: Option<Place>) {
         match place {
             Some(place) => self.reply.bulk(self.space.entry(place).value()),
@@ -80,7 +80,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// Answers with the help of a command that has others below it.
+    /// Replies with the help of a command that has subcommands.
     pub fn help(&mut self, lines: &[&str]) -> Result<(), Stop> {
         self.reply.array(lines.len() + 1);
         let name = self.command.name.to_ascii_uppercase();
@@ -91,7 +91,7 @@ impl<'a> Call<'a> {
         Ok(())
     }
 
-    /// There is no such command below this one.
+    /// The error for an unknown subcommand.
     pub fn no_subcommand(&self) -> Stop {
         Refusal::Subcommand {
             word: String::from_utf8_lossy(self.word(1))

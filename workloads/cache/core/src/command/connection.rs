@@ -1,4 +1,4 @@
-//! What a connection says of itself.
+//! Connection commands: `PING`, `AUTH`, `HELLO`, `CLIENT`, `WAIT` and others.
 
 use quorate_resp::{Version, integer, is_password};
 
@@ -8,7 +8,7 @@ use crate::session::Replies;
 
 type Done = Result<(), Stop>;
 
-/// The version that clients are told, since they choose by it what they may ask for: what is here is what it has.
+/// The Redis version reported to clients, which use it to choose features. The commands here behave as in that version.
 pub const REDIS_VERSION: &str = "7.0.15";
 
 pub(super) fn ping(call: &mut Call<'_>) -> Done {
@@ -65,7 +65,7 @@ pub(super) fn auth(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// A name without spaces and such, as CLIENT LIST needs it.
+/// Validates a client name: `CLIENT LIST` allows no spaces or special characters.
 fn checked_name(name: &[u8]) -> Result<Vec<u8>, Refusal> {
     match name.iter().all(|byte| (b'!'..=b'~').contains(byte)) {
         true => Ok(name.to_vec()),
@@ -147,7 +147,7 @@ pub(super) fn wait(call: &mut Call<'_>) -> Done {
     }))
 }
 
-/// What concerns this connection alone; the others are known to the caller.
+/// The `CLIENT` subcommands about this connection. The server handles those about other connections.
 pub(super) fn client(call: &mut Call<'_>) -> Done {
     let word = call.word(1).to_ascii_lowercase();
     match (&word[..], call.args.len()) {

@@ -1,4 +1,4 @@
-//! When entries expire.
+//! Expiry commands: `EXPIRE`, `TTL`, `PERSIST` and their variants.
 
 use quorate_resp::integer;
 
@@ -7,10 +7,10 @@ use crate::Millis;
 
 type Done = Result<(), Stop>;
 
-/// What the number of an expiry means.
+/// The unit of an expiry argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unit {
-    /// From now on.
+    /// Relative to now.
     Seconds,
     Millis,
     /// Since the epoch.
@@ -19,7 +19,7 @@ pub(super) enum Unit {
 }
 
 impl Unit {
-    /// As an option, in capitals.
+    /// Parses an upper-case option name.
     pub fn of(option: &[u8]) -> Option<Self> {
         Some(match option {
             b"EX" => Self::Seconds,
@@ -30,7 +30,7 @@ impl Unit {
         })
     }
 
-    /// What a number of it is in milliseconds since the epoch, if that is a time.
+    /// Converts to Unix milliseconds; `None` on overflow.
     fn since_epoch(self, number: i64, call: &mut Call<'_>) -> Option<i64> {
         let millis = match self {
             Self::Seconds | Self::AtSeconds => number.checked_mul(1000)?,
@@ -39,7 +39,7 @@ impl Unit {
         match self {
             Self::Seconds | Self::Millis => {
                 let end = millis.checked_add(call.space.now as i64)?;
-                // Sooner, never later: no key is served after its time.
+                // Jitter only shortens a TTL, so no key is served after its requested expiry.
                 match millis / 100 * i64::from(call.jitter_percent) {
                     most @ 1.. => Some(end - call.random.i64(0..=most)),
                     _ => Some(end),
@@ -50,7 +50,7 @@ impl Unit {
     }
 }
 
-/// The end of an entry that a command sets with its value: it has to lie behind the epoch.
+/// Parses the expiry argument of a command such as `SET`. It must be positive.
 pub(super) fn end(call: &mut Call<'_>, at: usize, unit: Unit) -> Result<Millis, Refusal> {
     let number = call.integer(at)?;
     let end = unit.since_epoch(number, call).filter(|_| number > 0);

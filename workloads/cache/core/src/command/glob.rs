@@ -1,9 +1,9 @@
-//! Patterns of keys and names: `*`, `?`, `[a-z]`, `[^a]` and `\`.
+//! Glob patterns for keys and parameter names: `*`, `?`, `[a-z]`, `[^a]` and `\`.
 
-/// Whether a text matches a pattern. Takes time in the product of both lengths at most.
+/// Whether a text matches a pattern, in O(pattern length x text length).
 pub(super) fn matches(pattern: &[u8], text: &[u8]) -> bool {
     let (mut pattern, mut text) = (pattern, text);
-    // The last `*`, and what it stood for when it was tried last: one byte more is tried when the rest does not fit.
+    // The backtracking point of the last `*`. On a mismatch it consumes one more byte.
     let mut star: Option<(&[u8], &[u8])> = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
@@ -30,7 +30,7 @@ pub(super) fn matches(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
-/// What follows the first piece of a pattern, if that matches this byte.
+/// The rest of the pattern, if its first element matches this byte.
 fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     match pattern {
         [b'?', rest @ ..] => Some(rest),
@@ -41,7 +41,7 @@ fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     }
 }
 
-/// A set that is not closed reaches to the end of the pattern.
+/// An unclosed character class extends to the end of the pattern.
 fn set(mut pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let is_other = pattern.first() == Some(&b'^');
     if is_other {

@@ -1,4 +1,4 @@
-//! Hashes: fields and their values under one key.
+//! Hash commands.
 
 use quorate_resp::{Decimal, Version, integer};
 
@@ -157,10 +157,10 @@ pub(super) fn hincrbyfloat(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// Fields that may be told with repetitions: what a client asks for is not bounded by what there is.
+/// The limit for a negative HRANDFIELD count. With repetition, the hash's size does not bound the reply.
 const MOST_REPEATED: i64 = 1 << 20;
 
-/// One field, or `count` different ones, or, if it is negative, so many of which some may be the same.
+/// HRANDFIELD: one field, or `count` distinct fields. A negative count allows repetition.
 pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
     let count = (call.args.len() > 2).then(|| call.integer(2)).transpose()?;
     let with_values = match call.args.len() {

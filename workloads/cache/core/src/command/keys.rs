@@ -1,4 +1,4 @@
-//! Keys, whatever their values are.
+//! Generic keyspace commands: `DEL`, `SCAN`, `RENAME`, `FLUSHALL`, `OBJECT` and others.
 
 use quorate_resp::integer;
 
@@ -14,7 +14,7 @@ pub(super) fn del(call: &mut Call<'_>) -> Done {
     let mut deleted = 0;
     for name in call.args.from(1).iter() {
         let key = call.named(name);
-        // Also of a key that is missing: who fetches its value now may have the old one.
+        // Invalidate the lease even if the key is missing: its holder may have fetched the old value.
         call.space.leases.end(&key);
         if let Some(place) = call.space.look(&key) {
             call.space.delete(place);
@@ -42,7 +42,7 @@ pub(super) fn kind(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// Those of these places whose entries may be seen and match.
+/// The entries that have not expired and that match the pattern and type.
 fn shown(
     call: &Call<'_>,
     places: Vec<Place>,
@@ -74,7 +74,7 @@ pub(super) fn keys(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// What SCAN and HSCAN take.
+/// The arguments of SCAN and HSCAN.
 pub(super) struct Scan<'a> {
     pub cursor: Cursor,
     pub pattern: Option<&'a [u8]>,
@@ -83,7 +83,7 @@ pub(super) struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    /// From the word with the cursor on.
+    /// Parses them, starting at the cursor argument.
     pub fn read(call: &Call<'a>, first: usize) -> Result<Self, Refusal> {
         let cursor = std::str::from_utf8(call.word(first))
             .ok()
@@ -126,7 +126,7 @@ pub(super) fn scan(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn randomkey(call: &mut Call<'_>) -> Done {
-    // One that has expired is no answer; where there are only such, there is none.
+    // Skip expired keys. If only those turn up, reply null.
     for _ in 0..100 {
         let Some(place) = call.space.any(call.session.database, call.random) else {
             break;
@@ -260,7 +260,7 @@ pub(super) fn flush(call: &mut Call<'_>) -> Done {
         return Err(Refusal::Syntax.into());
     }
     match call.command.name {
-        // What is on its way from another shard is not this one's yet.
+        // Keep the slots that are being imported: this shard does not own them yet.
         _ if call.in_cluster => call.space.clear_slots(call.served),
         "flushdb" => call.space.clear(call.session.database),
         _ => (0..DATABASES).for_each(|database| call.space.clear(database)),
@@ -269,7 +269,7 @@ pub(super) fn flush(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// How Redis would keep a value, which some clients ask for.
+/// The encoding that Redis would use for this value. Some clients query it.
 fn encoding(kind: Kind, value: &[u8], config: &Config) -> &'static str {
     let exceeds_listpack = || {
         let (entries, bytes) = (
@@ -300,11 +300,11 @@ pub(super) fn object(call: &mut Call<'_>) -> Done {
     if call.says(1, "help") && call.args.len() == 2 {
         return call.help(&[
             "ENCODING <key>",
-            "    How Redis would keep the value.",
+            "    The encoding that Redis would use for the value.",
             "FREQ <key>",
-            "    How often the key was used of late, if maxmemory-policy is lfu.",
+            "    The key's recent access frequency, if maxmemory-policy is lfu.",
             "IDLETIME <key>",
-            "    For how many seconds the key was not used, give or take 16, unless maxmemory-policy is lfu.",
+            "    Seconds since the key was last used, to within 16, unless maxmemory-policy is lfu.",
             "REFCOUNT <key>",
             "    Always 1.",
         ]);

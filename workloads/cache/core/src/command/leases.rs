@@ -1,4 +1,4 @@
-//! Commands of ours against stampedes: of all who miss a value, one fetches it.
+//! Quorate's own commands: `LEASE` and `FILL` against cache stampedes, and `HOTKEYS`.
 
 use super::expiry::{self, Unit};
 use super::{Call, Refusal, Stop};
@@ -14,10 +14,10 @@ fn millis(call: &Call<'_>, at: usize) -> Result<Millis, Refusal> {
 
 /// `LEASE key milliseconds [EARLY milliseconds] [COST milliseconds]`
 ///
-/// Answers with the value, or none, and a number: 0 if it is good; a token for who is to fetch it anew, within the
-/// milliseconds; or, negative, in how many milliseconds the one who does that has to be done. It is to be fetched if it is
-/// missing, if it expires within EARLY, or by a chance that rises towards its end with what it COSTs (XFetch: Vattani et
-/// al., VLDB 2015).
+/// Replies with the value or null, and an integer. 0 means that the value is fresh. A positive number is a token: this client
+/// should fetch the value within `milliseconds`. A negative number is the remaining time of another client's lease. A value
+/// is due if it is missing, if it expires within EARLY, or with a probability that rises with COST and towards its expiry
+/// (XFetch: Vattani et al., VLDB 2015).
 pub(super) fn lease(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
     let length = millis(call, 2)?;
@@ -54,8 +54,8 @@ pub(super) fn lease(call: &mut Call<'_>) -> Done {
 
 /// `FILL key token value [EX seconds | PX milliseconds | EXAT seconds | PXAT milliseconds]`
 ///
-/// Sets the value that LEASE asked for. Answers with none, and sets nothing, if the lease has ended: it took too long, or
-/// the key was written or deleted meanwhile, so that this value may be older than that.
+/// Stores the value fetched under a LEASE. Replies null and stores nothing if the lease has expired, or if the key was written
+/// or deleted in the meantime, because the fetched value may be stale.
 pub(super) fn fill(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
     let token = call.integer(2)?;
@@ -77,8 +77,8 @@ pub(super) fn fill(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// `HOTKEYS [count [requests]]`: the keys that were asked for most in the last second, and at least so often, each with its reads
-/// and writes a second.
+/// `HOTKEYS [count [requests]]`: the most requested keys with at least `requests` per second, each with its reads and writes
+/// per second.
 pub(super) fn hotkeys(call: &mut Call<'_>) -> Done {
     if call.args.len() > 3 {
         return Err(Refusal::Syntax.into());

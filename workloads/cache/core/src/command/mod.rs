@@ -1,4 +1,4 @@
-//! The commands: one table, and a file for each sort.
+//! The command table. Each command group has its own module.
 
 mod call;
 mod connection;
@@ -23,42 +23,42 @@ pub(crate) use call::Call;
 pub use connection::REDIS_VERSION;
 pub(crate) use refusal::{Refusal, Stop};
 
-/// A command, as clients and clusters have to know it.
+/// A command's metadata and handler.
 #[derive(Debug)]
 pub struct Command {
-    /// Its name, in small letters.
+    /// The name, in lower case.
     pub name: &'static str,
-    /// Its words, its name included; negative if there may be more.
+    /// The number of arguments, including the name. A negative arity is a minimum.
     pub arity: i8,
-    /// What it does and may.
+    /// The command's flags.
     pub flags: Flags,
-    /// Which of its words are keys.
+    /// The positions of its keys.
     pub keys: Keys,
-    /// What it belongs to.
+    /// The group in `COMMAND DOCS`.
     pub group: &'static str,
-    /// What it does, in a line.
+    /// The one-line summary in `COMMAND DOCS`.
     pub summary: &'static str,
     pub(crate) by: By,
 }
 
-/// Who answers a command.
+/// What executes a command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum By {
     Engine(fn(&mut Call<'_>) -> Result<(), Stop>),
-    /// The same for those that run others.
+    /// A transaction command, which needs the whole engine to run others.
     Transaction(fn(&mut Engine, &mut Session, Args<'_>, &mut Vec<u8>) -> Result<(), Stop>),
-    /// Whoever has the connections and the cluster.
+    /// The server, which owns the connections and the cluster state.
     Shell,
 }
 
-/// Which words of a request are keys: each `step`th from `first` to `last`, which counts from the end if it is negative.
+/// A key specification: every `step`th argument from `first` to `last`. A negative `last` counts from the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Keys {
-    /// 0 if there is none.
+    /// The first key's position; 0 if there are no keys.
     pub first: u8,
-    /// The last one.
+    /// The last key's position.
     pub last: i8,
-    /// From one to the next.
+    /// The distance between keys.
     pub step: u8,
 }
 
@@ -68,7 +68,7 @@ impl Keys {
     const TWO: Self = Self::new(1, 2, 1);
     const ALL: Self = Self::new(1, -1, 1);
     const PAIRS: Self = Self::new(1, -1, 2);
-    /// Behind a word that says what to do.
+    /// After a subcommand.
     const SECOND: Self = Self::new(2, 2, 1);
 
     const fn new(first: u8, last: i8, step: u8) -> Self {
@@ -76,7 +76,7 @@ impl Keys {
     }
 }
 
-/// What a command does and may.
+/// Command flags, as in `COMMAND INFO`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Flags(u16);
 
@@ -85,15 +85,15 @@ impl Flags {
     pub const WRITE: Self = Self(1);
     /// It reads entries.
     pub const READ: Self = Self(1 << 1);
-    /// It may need memory.
+    /// It may allocate memory.
     pub const GROWS: Self = Self(1 << 2);
-    /// It takes no longer when there is more.
+    /// It runs in constant time.
     pub const FAST: Self = Self(1 << 3);
-    /// A client may say it before its password.
+    /// It is allowed before authentication.
     pub const NO_AUTH: Self = Self(1 << 4);
-    /// It cannot be queued.
+    /// It is not allowed in a transaction.
     pub const NO_MULTI: Self = Self(1 << 5);
-    /// It is run at once in a transaction.
+    /// It runs immediately in a transaction.
     pub const AT_ONCE: Self = Self(1 << 6);
     /// It runs what was queued.
     pub(crate) const RUNS_QUEUE: Self = Self(1 << 7);
@@ -104,14 +104,14 @@ impl Flags {
         Self(self.0 | other.0)
     }
 
-    /// Whether it has one of these.
+    /// Whether any of these flags is set.
     pub const fn has(self, other: Self) -> bool {
         self.0 & other.0 != 0
     }
 }
 
 impl Command {
-    /// Whether a request may have so many words.
+    /// Whether the arity allows this many arguments.
     pub fn takes(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 {
@@ -126,7 +126,7 @@ impl Command {
         self.flags.has(Flags::WRITE)
     }
 
-    /// Whether the engine leaves it to its caller.
+    /// Whether the server executes it instead of the engine.
     pub fn is_shell(&self) -> bool {
         matches!(self.by, By::Shell)
     }
@@ -155,7 +155,7 @@ pub fn all() -> &'static [Command] {
     &COMMANDS
 }
 
-/// A command by its name, in any case.
+/// Finds a command by name, case-insensitively.
 pub fn find(name: &[u8]) -> Option<&'static Command> {
     let code = code(name)?;
     let mut at = place(code);
@@ -168,7 +168,7 @@ pub fn find(name: &[u8]) -> Option<&'static Command> {
     }
 }
 
-/// A name as a number, which is compared at once. No command's name is longer than 16 bytes.
+/// Packs a name into an integer for fast comparison. No command name is longer than 16 bytes.
 fn code(name: &[u8]) -> Option<u128> {
     if name.len() > 16 {
         return None;
@@ -182,7 +182,7 @@ fn place(code: u128) -> usize {
     (folded.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 55) as usize
 }
 
-/// Where each command stands in the table: at most a quarter of the places is taken, so the first is mostly right.
+/// An open-addressing index of the commands. It is at most a quarter full, so the first probe usually hits.
 static NAMES: LazyLock<[Option<(u128, u8)>; 512]> = LazyLock::new(|| {
     let mut names = [None; 512];
     for (number, command) in COMMANDS.iter().enumerate() {
@@ -268,101 +268,101 @@ const EXEC: Flags = Flags::NONE.and(Flags::RUNS_QUEUE);
 
 #[rustfmt::skip]
 static COMMANDS: [Command; 95] = [
-    engine("append", 3, GROW_FAST, Keys::ONE, "string", "Adds bytes at the end of a string", strings::append),
-    shell("asking", 1, "cluster", "Lets the next request use a slot that is arriving"),
-    engine("auth", -2, GREET, Keys::NONE, "connection", "Says the password", connection::auth),
-    engine("client", -2, ADMIN, Keys::NONE, "connection", "Tells or sets what a connection is", connection::client),
-    shell("cluster", -2, "cluster", "Tells who serves what"),
-    engine("command", -1, ADMIN, Keys::NONE, "server", "Tells what commands there are", server::command),
-    engine("config", -2, ADMIN, Keys::NONE, "server", "Tells or sets parameters", server::config),
+    engine("append", 3, GROW_FAST, Keys::ONE, "string", "Appends to a string", strings::append),
+    shell("asking", 1, "cluster", "Lets the next request use an importing slot"),
+    engine("auth", -2, GREET, Keys::NONE, "connection", "Authenticates the connection", connection::auth),
+    engine("client", -2, ADMIN, Keys::NONE, "connection", "Inspects or configures connections", connection::client),
+    shell("cluster", -2, "cluster", "Returns the cluster's state and slot map"),
+    engine("command", -1, ADMIN, Keys::NONE, "server", "Describes the supported commands", server::command),
+    engine("config", -2, ADMIN, Keys::NONE, "server", "Gets or sets parameters", server::config),
     engine("copy", -3, GROW, Keys::TWO, "generic", "Copies a key's value to another key", keys::copy),
-    engine("dbsize", 1, READ_FAST, Keys::NONE, "server", "Tells how many keys there are", keys::dbsize),
+    engine("dbsize", 1, READ_FAST, Keys::NONE, "server", "Returns the number of keys", keys::dbsize),
     engine("decr", 2, GROW_FAST, Keys::ONE, "string", "Subtracts one", numbers::incr),
     engine("decrby", 3, GROW_FAST, Keys::ONE, "string", "Subtracts a number", numbers::incr),
     engine("del", -2, WRITE, Keys::ALL, "generic", "Deletes keys", keys::del),
-    transaction("discard", 1, Flags::FAST, Keys::NONE, "Forgets what was queued", transaction::discard),
-    engine("echo", 2, Flags::FAST, Keys::NONE, "connection", "Tells what it was told", connection::echo),
-    transaction("exec", 1, EXEC, Keys::NONE, "Runs what was queued", transaction::exec),
-    engine("exists", -2, READ_FAST, Keys::ALL, "generic", "Tells how many of these keys exist", keys::exists),
-    engine("expire", -3, WRITE_FAST, Keys::ONE, "generic", "Lets a key expire after so many seconds", expiry::expire),
-    engine("expireat", -3, WRITE_FAST, Keys::ONE, "generic", "Lets a key expire at a time in seconds", expiry::expire),
-    engine("expiretime", 2, READ_FAST, Keys::ONE, "generic", "Tells when a key expires, in seconds", expiry::ttl),
-    engine("fill", -4, GROW_FAST, Keys::ONE, "string", "Sets the value that LEASE asked for", leases::fill),
+    transaction("discard", 1, Flags::FAST, Keys::NONE, "Discards the queued commands", transaction::discard),
+    engine("echo", 2, Flags::FAST, Keys::NONE, "connection", "Returns its argument", connection::echo),
+    transaction("exec", 1, EXEC, Keys::NONE, "Runs the queued commands", transaction::exec),
+    engine("exists", -2, READ_FAST, Keys::ALL, "generic", "Counts how many of these keys exist", keys::exists),
+    engine("expire", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's TTL in seconds", expiry::expire),
+    engine("expireat", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's expiry in Unix seconds", expiry::expire),
+    engine("expiretime", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's expiry in Unix seconds", expiry::ttl),
+    engine("fill", -4, GROW_FAST, Keys::ONE, "string", "Stores a value fetched under a LEASE", leases::fill),
     engine("flushall", -1, WRITE, Keys::NONE, "server", "Deletes everything", keys::flush),
     engine("flushdb", -1, WRITE, Keys::NONE, "server", "Deletes everything in this database", keys::flush),
-    engine("function", -2, ADMIN, Keys::NONE, "scripting", "There are no functions", server::function),
-    engine("get", 2, READ_FAST, Keys::ONE, "string", "Tells a string", strings::get),
-    engine("getbit", 3, READ_FAST, Keys::ONE, "bitmap", "Tells a bit of a string", strings::getbit),
-    engine("getdel", 2, WRITE_FAST, Keys::ONE, "string", "Tells a string and deletes it", strings::getdel),
-    engine("getex", -2, WRITE_FAST, Keys::ONE, "string", "Tells a string and sets when it expires", strings::getex),
-    engine("getrange", 4, READ, Keys::ONE, "string", "Tells a piece of a string", strings::getrange),
-    engine("getset", 3, GROW_FAST, Keys::ONE, "string", "Tells a string and sets another", strings::getset),
+    engine("function", -2, ADMIN, Keys::NONE, "scripting", "Accepts LIST and FLUSH only", server::function),
+    engine("get", 2, READ_FAST, Keys::ONE, "string", "Returns a string", strings::get),
+    engine("getbit", 3, READ_FAST, Keys::ONE, "bitmap", "Returns a bit of a string", strings::getbit),
+    engine("getdel", 2, WRITE_FAST, Keys::ONE, "string", "Returns a string and deletes it", strings::getdel),
+    engine("getex", -2, WRITE_FAST, Keys::ONE, "string", "Returns a string and sets its expiry", strings::getex),
+    engine("getrange", 4, READ, Keys::ONE, "string", "Returns a substring", strings::getrange),
+    engine("getset", 3, GROW_FAST, Keys::ONE, "string", "Sets a string and returns the old one", strings::getset),
     engine("hdel", -3, WRITE_FAST, Keys::ONE, "hash", "Deletes fields", hashes::hdel),
     engine("hello", -1, GREET, Keys::NONE, "connection", "Chooses the protocol", connection::hello),
-    engine("hexists", 3, READ_FAST, Keys::ONE, "hash", "Tells whether a field exists", hashes::hstrlen),
-    engine("hget", 3, READ_FAST, Keys::ONE, "hash", "Tells a field", hashes::hget),
-    engine("hgetall", 2, READ, Keys::ONE, "hash", "Tells all fields with their values", hashes::hgetall),
+    engine("hexists", 3, READ_FAST, Keys::ONE, "hash", "Checks whether a field exists", hashes::hstrlen),
+    engine("hget", 3, READ_FAST, Keys::ONE, "hash", "Returns a field", hashes::hget),
+    engine("hgetall", 2, READ, Keys::ONE, "hash", "Returns all fields with their values", hashes::hgetall),
     engine("hincrby", 4, GROW_FAST, Keys::ONE, "hash", "Adds a number to a field", hashes::hincrby),
-    engine("hincrbyfloat", 4, GROW_FAST, Keys::ONE, "hash", "Adds a number with a fraction to a field", hashes::hincrbyfloat),
-    engine("hkeys", 2, READ, Keys::ONE, "hash", "Tells the names of all fields", hashes::hgetall),
-    engine("hlen", 2, READ_FAST, Keys::ONE, "hash", "Tells how many fields there are", hashes::hlen),
-    engine("hmget", -3, READ_FAST, Keys::ONE, "hash", "Tells several fields", hashes::hmget),
+    engine("hincrbyfloat", 4, GROW_FAST, Keys::ONE, "hash", "Adds a float to a field", hashes::hincrbyfloat),
+    engine("hkeys", 2, READ, Keys::ONE, "hash", "Returns the names of all fields", hashes::hgetall),
+    engine("hlen", 2, READ_FAST, Keys::ONE, "hash", "Returns the number of fields", hashes::hlen),
+    engine("hmget", -3, READ_FAST, Keys::ONE, "hash", "Returns several fields", hashes::hmget),
     engine("hmset", -4, GROW_FAST, Keys::ONE, "hash", "Sets fields", hashes::hset),
-    engine("hotkeys", -1, ADMIN, Keys::NONE, "server", "Tells which keys are asked for most", leases::hotkeys),
-    engine("hrandfield", -2, READ, Keys::ONE, "hash", "Tells fields by chance", hashes::hrandfield),
-    engine("hscan", -3, READ, Keys::ONE, "hash", "Walks over the fields", hashes::hscan),
+    engine("hotkeys", -1, ADMIN, Keys::NONE, "server", "Returns the most requested keys", leases::hotkeys),
+    engine("hrandfield", -2, READ, Keys::ONE, "hash", "Returns random fields", hashes::hrandfield),
+    engine("hscan", -3, READ, Keys::ONE, "hash", "Iterates over the fields", hashes::hscan),
     engine("hset", -4, GROW_FAST, Keys::ONE, "hash", "Sets fields", hashes::hset),
     engine("hsetnx", 4, GROW_FAST, Keys::ONE, "hash", "Sets a field if it does not exist", hashes::hsetnx),
-    engine("hstrlen", 3, READ_FAST, Keys::ONE, "hash", "Tells the length of a field's value", hashes::hstrlen),
-    engine("hvals", 2, READ, Keys::ONE, "hash", "Tells the values of all fields", hashes::hgetall),
+    engine("hstrlen", 3, READ_FAST, Keys::ONE, "hash", "Returns the length of a field's value", hashes::hstrlen),
+    engine("hvals", 2, READ, Keys::ONE, "hash", "Returns the values of all fields", hashes::hgetall),
     engine("incr", 2, GROW_FAST, Keys::ONE, "string", "Adds one", numbers::incr),
     engine("incrby", 3, GROW_FAST, Keys::ONE, "string", "Adds a number", numbers::incr),
-    engine("incrbyfloat", 3, GROW_FAST, Keys::ONE, "string", "Adds a number with a fraction", numbers::incrbyfloat),
-    shell("info", -1, "server", "Tells how the server is"),
-    engine("keys", 2, READ, Keys::NONE, "generic", "Tells all keys that match a pattern", keys::keys),
-    engine("lease", -3, WRITE_FAST, Keys::ONE, "string", "Tells a string, and who is to fetch it anew", leases::lease),
-    engine("memory", -2, READ, Keys::SECOND, "server", "Tells what a key takes", server::memory),
-    engine("mget", -2, READ_FAST, Keys::ALL, "string", "Tells several strings", strings::mget),
+    engine("incrbyfloat", 3, GROW_FAST, Keys::ONE, "string", "Adds a float", numbers::incrbyfloat),
+    shell("info", -1, "server", "Returns server statistics"),
+    engine("keys", 2, READ, Keys::NONE, "generic", "Returns all keys that match a pattern", keys::keys),
+    engine("lease", -3, WRITE_FAST, Keys::ONE, "string", "Returns a string, or a lease to fetch it", leases::lease),
+    engine("memory", -2, READ, Keys::SECOND, "server", "Returns a key's memory usage", server::memory),
+    engine("mget", -2, READ_FAST, Keys::ALL, "string", "Returns several strings", strings::mget),
     engine("move", 3, WRITE_FAST, Keys::ONE, "generic", "Moves a key to another database", keys::migrate),
     engine("mset", -3, GROW, Keys::PAIRS, "string", "Sets several strings", strings::mset),
     engine("msetnx", -3, GROW, Keys::PAIRS, "string", "Sets several strings if none of the keys exists", strings::mset),
-    transaction("multi", 1, Flags::FAST, Keys::NONE, "Queues what follows", transaction::multi),
-    engine("object", -2, READ, Keys::SECOND, "generic", "Tells how a value is kept", keys::object),
-    engine("persist", 2, WRITE_FAST, Keys::ONE, "generic", "Lets a key no longer expire", expiry::persist),
-    engine("pexpire", -3, WRITE_FAST, Keys::ONE, "generic", "Lets a key expire after so many milliseconds", expiry::expire),
-    engine("pexpireat", -3, WRITE_FAST, Keys::ONE, "generic", "Lets a key expire at a time in milliseconds", expiry::expire),
-    engine("pexpiretime", 2, READ_FAST, Keys::ONE, "generic", "Tells when a key expires, in milliseconds", expiry::ttl),
-    engine("ping", -1, Flags::FAST, Keys::NONE, "connection", "Tells that the server is there", connection::ping),
-    engine("psetex", 4, GROW, Keys::ONE, "string", "Sets a string that expires after so many milliseconds", strings::setex),
-    engine("pttl", 2, READ_FAST, Keys::ONE, "generic", "Tells in how many milliseconds a key expires", expiry::ttl),
-    engine("quit", -1, GREET, Keys::NONE, "connection", "Ends the connection", connection::quit),
-    engine("randomkey", 1, READ, Keys::NONE, "generic", "Tells a key by chance", keys::randomkey),
+    transaction("multi", 1, Flags::FAST, Keys::NONE, "Starts a transaction", transaction::multi),
+    engine("object", -2, READ, Keys::SECOND, "generic", "Returns a key's encoding or usage", keys::object),
+    engine("persist", 2, WRITE_FAST, Keys::ONE, "generic", "Removes a key's expiry", expiry::persist),
+    engine("pexpire", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's TTL in milliseconds", expiry::expire),
+    engine("pexpireat", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's expiry in Unix milliseconds", expiry::expire),
+    engine("pexpiretime", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's expiry in Unix milliseconds", expiry::ttl),
+    engine("ping", -1, Flags::FAST, Keys::NONE, "connection", "Tests the connection", connection::ping),
+    engine("psetex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in milliseconds", strings::setex),
+    engine("pttl", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's TTL in milliseconds", expiry::ttl),
+    engine("quit", -1, GREET, Keys::NONE, "connection", "Closes the connection", connection::quit),
+    engine("randomkey", 1, READ, Keys::NONE, "generic", "Returns a random key", keys::randomkey),
     shell("readonly", 1, "cluster", "Lets this connection read from replicas"),
     shell("readwrite", 1, "cluster", "Ends READONLY"),
-    engine("rename", 3, GROW, Keys::TWO, "generic", "Gives a value another key", keys::rename),
-    engine("renamenx", 3, GROW_FAST, Keys::TWO, "generic", "Gives a value another key, if that does not exist", keys::rename),
-    shell("replicaof", 3, "server", "Refused: the cluster decides who follows whom"),
-    engine("reset", 1, RESET, Keys::NONE, "connection", "Makes the connection what it was at first", connection::reset),
-    shell("role", 1, "server", "Tells whether this is a primary"),
-    engine("scan", -2, READ, Keys::NONE, "generic", "Walks over all keys", keys::scan),
+    engine("rename", 3, GROW, Keys::TWO, "generic", "Renames a key", keys::rename),
+    engine("renamenx", 3, GROW_FAST, Keys::TWO, "generic", "Renames a key if the new name is free", keys::rename),
+    shell("replicaof", 3, "server", "Refused: the controller assigns replicas"),
+    engine("reset", 1, RESET, Keys::NONE, "connection", "Resets the connection's state", connection::reset),
+    shell("role", 1, "server", "Returns the replication role"),
+    engine("scan", -2, READ, Keys::NONE, "generic", "Iterates over all keys", keys::scan),
     engine("select", 2, Flags::FAST, Keys::NONE, "connection", "Chooses a database", keys::select),
     engine("set", -3, GROW, Keys::ONE, "string", "Sets a string", strings::set),
     engine("setbit", 4, GROW, Keys::ONE, "bitmap", "Sets a bit of a string", strings::setbit),
-    engine("setex", 4, GROW, Keys::ONE, "string", "Sets a string that expires after so many seconds", strings::setex),
+    engine("setex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in seconds", strings::setex),
     engine("setnx", 3, GROW_FAST, Keys::ONE, "string", "Sets a string if the key does not exist", strings::setnx),
-    engine("setrange", 4, GROW, Keys::ONE, "string", "Replaces a piece of a string", strings::setrange),
-    shell("shutdown", -1, "server", "Refused: the operator ends servers"),
-    engine("slowlog", -2, ADMIN, Keys::NONE, "server", "Tells which requests took long", server::slowlog),
-    engine("strlen", 2, READ_FAST, Keys::ONE, "string", "Tells the length of a string", strings::strlen),
-    engine("substr", 4, READ, Keys::ONE, "string", "Tells a piece of a string", strings::getrange),
-    engine("time", 1, Flags::FAST, Keys::NONE, "server", "Tells the time", server::time),
-    engine("touch", -2, READ_FAST, Keys::ALL, "generic", "Counts keys as used", keys::exists),
-    engine("ttl", 2, READ_FAST, Keys::ONE, "generic", "Tells in how many seconds a key expires", expiry::ttl),
-    engine("type", 2, READ_FAST, Keys::ONE, "generic", "Tells what a value is", keys::kind),
+    engine("setrange", 4, GROW, Keys::ONE, "string", "Overwrites part of a string", strings::setrange),
+    shell("shutdown", -1, "server", "Refused: the operator stops servers"),
+    engine("slowlog", -2, ADMIN, Keys::NONE, "server", "Reads or resets the slow log", server::slowlog),
+    engine("strlen", 2, READ_FAST, Keys::ONE, "string", "Returns the length of a string", strings::strlen),
+    engine("substr", 4, READ, Keys::ONE, "string", "Returns a substring", strings::getrange),
+    engine("time", 1, Flags::FAST, Keys::NONE, "server", "Returns the server's time", server::time),
+    engine("touch", -2, READ_FAST, Keys::ALL, "generic", "Marks keys as used", keys::exists),
+    engine("ttl", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's TTL in seconds", expiry::ttl),
+    engine("type", 2, READ_FAST, Keys::ONE, "generic", "Returns a value's type", keys::kind),
     engine("unlink", -2, WRITE_FAST, Keys::ALL, "generic", "Deletes keys", keys::del),
-    transaction("unwatch", 1, Flags::FAST, Keys::NONE, "Watches no key any more", transaction::unwatch),
-    engine("wait", 3, ADMIN, Keys::NONE, "generic", "Waits until replicas have what was written", connection::wait),
-    transaction("watch", -2, Flags::FAST, Keys::ALL, "Lets EXEC run nothing if one of these keys changes", transaction::watch),
+    transaction("unwatch", 1, Flags::FAST, Keys::NONE, "Forgets all watched keys", transaction::unwatch),
+    engine("wait", 3, ADMIN, Keys::NONE, "generic", "Waits until replicas have the client's writes", connection::wait),
+    transaction("watch", -2, Flags::FAST, Keys::ALL, "Aborts the next EXEC if one of these keys changes", transaction::watch),
 ];
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Strings and fields that are numbers.
+//! Counter commands, and the float arithmetic of `INCRBYFLOAT` and `HINCRBYFLOAT`.
 
 use quorate_resp::{Decimal, integer};
 
@@ -50,11 +50,11 @@ pub(super) fn incrbyfloat(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// Digits behind the point that are kept, as Redis does.
+/// The number of decimal places, as in Redis.
 const DIGITS: u32 = 17;
 
-/// The sum of two numbers that may have a fraction, as Redis writes it. Exact where the digits allow it: 0.1 and 0.2 are
-/// 0.3, as with the wider numbers that Redis computes with.
+/// Adds two floats and formats the sum as Redis does. It uses fixed point where the digits fit, so 0.1 + 0.2 is 0.3, as with
+/// Redis's `long double`.
 pub(super) fn sum(old: &[u8], by: &[u8], fault: Refusal) -> Result<String, Refusal> {
     let (old_float, by_float) = (
         float(old).ok_or(fault)?,

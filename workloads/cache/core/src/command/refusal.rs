@@ -1,4 +1,4 @@
-//! Why a request is refused, in Redis' words: clients read them.
+//! Command errors. The texts match Redis's, because clients parse them.
 
 use quorate_resp::Args;
 use thiserror::Error;
@@ -77,13 +77,13 @@ pub(crate) enum Refusal {
     CrossSlot,
     #[error("{0}")]
     Unkept(Unkept),
-    /// Words that only one command has.
+    /// An error specific to one command.
     #[error("ERR {0}")]
     Other(String),
 }
 
 impl Refusal {
-    /// No such command: its name and its first words, as far as Redis shows them.
+    /// The error for an unknown command, with its name and arguments truncated as in Redis.
     pub fn unknown(args: Args<'_>) -> Self {
         let shorten =
             |word: &[u8]| String::from_utf8_lossy(&word[..word.len().min(128)]).into_owned();
@@ -111,17 +111,17 @@ impl From<Unkept> for Refusal {
     }
 }
 
-/// What ends a request otherwise than by its reply.
+/// Any end of a command other than a normal reply.
 #[derive(Clone, Debug)]
 pub(crate) enum Stop {
     Refused(Refusal),
-    /// Answered, but the connection is to end.
+    /// The reply is written; close the connection after it.
     Close,
-    /// The slot is served by another.
+    /// Another node serves this slot.
     Elsewhere(u16),
-    /// The caller answers.
+    /// The server executes this command.
     Shell(&'static Command),
-    /// The same, when replicas have what was written.
+    /// The server replies once replicas have the client's writes.
     Wait(Wait),
 }
 

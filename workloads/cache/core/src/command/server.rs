@@ -1,4 +1,4 @@
-//! The server as a whole: its commands, parameters and memory.
+//! Server commands: `COMMAND`, `CONFIG`, `MEMORY`, `SLOWLOG`, `FUNCTION` and `TIME`.
 
 use quorate_resp::Reply;
 
@@ -57,7 +57,7 @@ pub(super) fn command(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// As `COMMAND INFO` has it since Redis 7.
+/// Writes one entry of `COMMAND INFO` in the Redis 7 format.
 fn describe(command: &Command, reply: &mut Reply<'_>) {
     reply.array(10);
     reply.bulk(command.name.as_bytes());
@@ -157,7 +157,7 @@ fn set_config(call: &mut Call<'_>) -> Done {
             "maxmemory" => {
                 let bytes =
                     bytes(&value).ok_or_else(|| fault("argument must be a memory value"))?;
-                // 0 is no limit in Redis; here it is all there is.
+                // In Redis 0 means no limit. Here it means the configured memory.
                 if !call.space.restrain(Some(bytes).filter(|bytes| *bytes > 0)) {
                     return Err(fault("the cache was given less memory than that").into());
                 }
@@ -197,7 +197,7 @@ fn set_config(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// A number of bytes as Redis' files have it: `100mb`.
+/// Parses a size in the syntax of redis.conf, such as `100mb`.
 fn bytes(text: &str) -> Option<u64> {
     let text = text.to_ascii_lowercase();
     let digits = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
@@ -218,7 +218,7 @@ pub(super) fn memory(call: &mut Call<'_>) -> Done {
     if call.says(1, "help") {
         return call.help(&[
             "USAGE <key> [SAMPLES <count>]",
-            "    The bytes that a key and its value take.",
+            "    The memory used by a key and its value, in bytes.",
         ]);
     }
     if !call.says(1, "usage") || call.args.len() < 3 {
@@ -265,7 +265,7 @@ pub(super) fn slowlog(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// There are no functions: none to tell, and none to flush, which clients and test suites do before all else.
+/// Functions are not supported. LIST and FLUSH succeed because clients and test suites call them at startup.
 pub(super) fn function(call: &mut Call<'_>) -> Done {
     match () {
         () if call.says(1, "flush") => call.reply.ok(),
@@ -283,7 +283,7 @@ pub(super) fn time(call: &mut Call<'_>) -> Done {
 }
 
 impl Flags {
-    /// As `COMMAND` tells them.
+    /// The flag names in `COMMAND INFO`.
     fn names(self) -> Vec<&'static str> {
         let known = [
             (Self::WRITE, "write"),

@@ -1,4 +1,4 @@
-//! Strings.
+//! String and bitmap commands.
 
 use super::expiry::{self, Unit};
 use super::{Call, Refusal, Stop};
@@ -14,10 +14,10 @@ pub(super) fn get(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// What SET and GETEX take behind their words.
+/// The options of SET and GETEX.
 #[derive(Default)]
 struct Options {
-    /// Some(true): only a key that exists; Some(false): only one that does not.
+    /// `Some(true)` for XX, `Some(false)` for NX.
     exists: Option<bool>,
     returns_old: bool,
     keeps_expiry: bool,
@@ -140,7 +140,7 @@ pub(super) fn getex(call: &mut Call<'_>) -> Done {
 pub(super) fn mget(call: &mut Call<'_>) -> Done {
     call.reply.array(call.args.len() - 1);
     for name in call.args.from(1).iter() {
-        // What is no string is told as if it were not there.
+        // A value of another type is reported as null.
         let found = call.space.read(&call.named(name));
         let found = found.filter(|place| call.entry(*place).kind() == Kind::String);
         call.tell(found);
@@ -173,7 +173,7 @@ pub(super) fn mset(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// The length that a string has when it reaches so far.
+/// `offset + bytes`, checked against the maximum string length.
 fn checked_end(offset: usize, bytes: usize) -> Result<usize, Refusal> {
     let end = offset.checked_add(bytes).filter(|end| *end <= LONGEST);
     end.ok_or(Refusal::TooLong)

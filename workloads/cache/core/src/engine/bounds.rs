@@ -1,4 +1,4 @@
-//! Where things end: transactions, replies, values, leases and lives.
+//! Tests of limits and edge cases: transactions, reply size, value size, leases and TTL jitter.
 
 use super::tests::Client;
 use super::*;
@@ -63,7 +63,7 @@ fn no_value_grows_beyond_its_limit() {
         ("hset h b 0123456789abc", refused),
         ("hgetall h", "*2 $1 a $1 1"),
     ]);
-    // What a large hash still has of fields that were replaced is no part of it.
+    // Replaced fields of a large hash do not count towards its size.
     client.engine.limit(10_000, usize::MAX);
     for (length, reply) in [(9000, ":0"), (9001, ":0"), (9002, ":0"), (10_000, refused)] {
         assert_eq!(

@@ -1,8 +1,8 @@
 //! The parameters of CONFIG GET and CONFIG SET. A value is either applied or refused.
 
-/// A key that is asked for so often in a second counts as a hot one.
+/// Requests per second from which a key counts as hot.
 pub(super) const HOT_KEY_REQUESTS: &str = "hot-key-requests";
-/// So many clients may be connected: whoever has the connections says so, and no client.
+/// The connection limit. The server sets it, and clients cannot.
 pub(crate) const MAX_CLIENTS: &str = "maxclients";
 
 /// Seconds after which an idle client is disconnected; 0 for never.
@@ -68,7 +68,7 @@ const PARAMETERS: [(&str, &str, Accepts); 26] = [
     ("zset-max-listpack-value", "64", Accepts::Default),
 ];
 
-/// The parameters as they are.
+/// The current parameter values.
 #[derive(Clone, Debug)]
 pub(crate) struct Config(Vec<(&'static str, String)>);
 
@@ -86,7 +86,7 @@ impl Config {
         self.0.iter().map(|(name, value)| (*name, value.as_str()))
     }
 
-    /// A parameter that is a number; 0 if it is none.
+    /// A numeric parameter; 0 if it is missing or not a number.
     pub fn number(&self, name: &str) -> i64 {
         let found = self.0.iter().find(|(known, _)| *known == name);
         found.and_then(|(_, value)| value.parse().ok()).unwrap_or(0)

@@ -1,8 +1,7 @@
-//! A copy of whole slots in pieces, made while they are written to.
+//! Incremental snapshots of slots, taken while writes continue.
 //!
-//! The pieces and what the journal holds meanwhile, in one stream in the order in which they were made, end in the same
-//! state: a piece holds entries as they are when it is made, and what happens to an entry that was not copied yet finds
-//! nothing to change on the other side.
+//! Snapshot chunks and journal frames, applied in the order in which they were produced, converge to the primary's state. A
+//! chunk has the entries as they are at that moment, and an update of an entry that was not sent yet is ignored by the receiver.
 
 use super::{Cursor, Engine};
 use crate::change::Journal;
@@ -11,16 +10,16 @@ use crate::slot::{SLOTS, Slots};
 /// A frame holds one table segment, and ends early at this size: all large values may be in one slot.
 const FRAME_BYTES: usize = 256 << 10;
 
-/// How far a copy is.
+/// The progress of a snapshot.
 #[derive(Clone, Debug)]
 pub struct Dump {
     slots: Slots,
-    /// None before the first piece.
+    /// `None` before the first chunk.
     at: Option<Cursor>,
 }
 
 impl Dump {
-    /// A copy of these slots, from the beginning.
+    /// Starts a snapshot of these slots.
     pub fn of(slots: &Slots) -> Self {
         Self {
             slots: slots.clone(),
@@ -28,7 +27,7 @@ impl Dump {
         }
     }
 
-    /// The slots that are not copied, or not to their end.
+    /// The slots that have not been completely written.
     pub fn rest(&self) -> Slots {
         let next = self.at.map_or(0, |cursor| cursor.slot);
         self.slots.iter().filter(|slot| *slot >= next).collect()
@@ -36,12 +35,12 @@ impl Dump {
 }
 
 impl Engine {
-    /// The next frames of a copy, until they are `at_most` bytes or more. Whether there are more.
+    /// Appends snapshot frames until they reach `max_bytes`. Returns whether more follow.
     pub fn dump(&self, dump: &mut Dump, at_most: usize, out: &mut Vec<u8>) -> bool {
         let end = out.len() + at_most;
         let mut journal = Journal::onto(std::mem::take(out));
         let mut cursor = dump.at.unwrap_or_else(|| {
-            // Whatever the other side has of these slots is not ours.
+            // The receiver first discards its own keys in these slots.
             journal.drop_slots(&dump.slots);
             journal.close();
             Cursor::default()

@@ -1,7 +1,6 @@
-//! Fields of hashes. A small hash is read from its beginning; of a large one it is known where each field lies.
+//! Field access for hashes. A small hash is searched linearly. A large one gets an index of field offsets.
 //!
-//! What is known is made when it is first asked for, and forgotten whenever somebody else changes the hash: it is never part
-//! of what a copy has to hold.
+//! An index is built on first use and dropped when the value changes by another path. It is never replicated.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -13,16 +12,16 @@ use super::table::Table;
 use crate::memory::fields::{Field, deleted, fields, fields_from, find, write_name, write_value};
 use crate::memory::{Kind, Layout, Place};
 
-/// The most bytes of a hash that is read from its beginning.
+/// The maximum size of a hash that is searched linearly.
 const SMALL: usize = 4096;
 
-/// Where the fields of a large hash begin.
+/// The field offsets of one large hash.
 #[derive(Clone, Debug)]
 pub(super) struct Known {
     /// The key's identity.
     hash: u64,
     starts: Table<u32>,
-    /// Bytes of fields that are deleted.
+    /// The bytes of deleted fields.
     dead: usize,
 }
 
@@ -55,18 +54,18 @@ fn hash_at(value: &[u8], start: u32, hashing: &Hashing) -> u64 {
     field.map_or(0, |field| hashing.hash(field.name))
 }
 
-/// What is known of large hashes.
+/// An LRU cache of field indexes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LargeHashes {
     known: Vec<Known>,
     bytes: usize,
 }
 
-/// Hashes of which it is known at a time: few are large, and each can be read again.
+/// The capacity of that cache. Few hashes are large, and an index can be rebuilt.
 const HASHES: usize = 64;
 
 impl LargeHashes {
-    /// A hash is not what it was.
+    /// Drops the index of a key whose value has changed.
     #[inline]
     pub fn forget(&mut self, key: &Key<'_>) {
         if !self.known.is_empty() {
@@ -82,7 +81,7 @@ impl LargeHashes {
         Some(known)
     }
 
-    /// The one that was not asked for the longest goes.
+    /// Stores an index, evicting the least recently used one if the cache is full.
     fn keep(&mut self, known: Known) {
         if self.known.len() == HASHES {
             self.bytes -= self.known.remove(0).starts.bytes();
@@ -101,7 +100,7 @@ impl LargeHashes {
 }
 
 impl Space {
-    /// Makes sure that it is known where the fields of a large hash lie.
+    /// Takes a large hash's index out of the cache, or builds it.
     fn know(&mut self, key: &Key<'_>, place: Place) -> Known {
         let value = self.pages.entry(place).value();
         let known = self.large.take(key);
@@ -190,7 +189,7 @@ impl Space {
         all.map(|field| field.all.start as u32).collect()
     }
 
-    /// Sets a field. Whether it is new, and where the hash lies then.
+    /// Sets a field. Returns whether it is new, and the hash's new address.
     pub fn set_field(
         &mut self,
         key: &Key<'_>,
@@ -198,7 +197,7 @@ impl Space {
         name: &[u8],
         value: &[u8],
     ) -> Result<(bool, Place), Unkept> {
-        // The journal has the key once for each field.
+        // The journal repeats the key for each field.
         self.may_write(|| 0)?;
         let mut bytes = Vec::with_capacity(name.len() + value.len() + 10);
         write_name(&mut bytes, name);
@@ -257,7 +256,7 @@ impl Space {
         Ok((found.is_none(), self.tidy(key, place, known)?))
     }
 
-    /// Deletes a field. Whether there was one, and where the hash lies then: without fields it does not exist.
+    /// Deletes a field. Returns whether it existed, and the hash's new address. A hash without fields is deleted.
     pub fn delete_field(
         &mut self,
         key: &Key<'_>,
@@ -299,7 +298,7 @@ impl Space {
         self.splice(key, place, all.start..all.start + 1, &[mark])
     }
 
-    /// Keeps what is known of a hash; or writes the hash anew, if half of it is deleted.
+    /// Returns the index to the cache, or rewrites the hash if more than half of it is deleted fields.
     fn tidy(&mut self, key: &Key<'_>, place: Place, known: Known) -> Result<Place, Unkept> {
         let value = self.pages.entry(place).value();
         if known.dead <= value.len() / 2 {
@@ -332,7 +331,7 @@ mod tests {
         let mut model = BTreeMap::new();
         for step in 0..60_000 {
             let field = format!("f{}", random.u32(0..4000));
-            // It grows, lives and shrinks.
+            // The hash grows first, then shrinks.
             let grows = if step < 40_000 { 0..8 } else { 0..1 };
             let (request, expected) = match random.u32(0..10) {
                 what if grows.contains(&what) => {
@@ -361,7 +360,7 @@ mod tests {
         }
         let all = client.ask("hgetall h");
         assert_eq!(all.split(' ').count(), 1 + 4 * model.len());
-        // Somebody else changes it.
+        // DEL must invalidate the index.
         client.check(&[("del h", ":1"), ("hget h f1", "$-1")]);
     }
 }

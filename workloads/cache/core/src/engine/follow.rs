@@ -1,4 +1,4 @@
-//! A replica's side: it takes over what a primary noted, and decides nothing.
+//! Applies a primary's replicated changes to the keyspace.
 
 use super::space::{LONGEST, Space};
 use crate::change::{Change, Damaged};
@@ -8,7 +8,7 @@ use crate::slot::Slots;
 use super::index::{DATABASES, Key};
 
 impl Space {
-    /// Makes a change that a primary made.
+    /// Applies one replicated change.
     pub fn take_over(&mut self, change: Change<'_>) -> Result<(), Damaged> {
         let kept = match change {
             Change::Put {
@@ -75,7 +75,7 @@ impl Space {
                 Ok(())
             }
         };
-        // A replica that cannot keep what its primary has is no copy.
+        // A replica that cannot store an entry has diverged from its primary.
         kept.map_err(|_| Damaged)
     }
 

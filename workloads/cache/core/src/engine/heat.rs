@@ -1,14 +1,14 @@
-//! Which keys are asked for most, found by looking at a few requests (Space-Saving: Metwally et al., ICDT 2005).
+//! Hot key detection by sampling requests (Space-Saving: Metwally et al., ICDT 2005).
 
 use crate::Millis;
 
-/// One request in so many is looked at, on average.
+/// On average, one in this many requests is sampled.
 const EVERY: u32 = 64;
-/// Keys that are counted. One that gets a hundredth of all requests is always among them.
+/// The number of tracked keys. A key with 1 % of all requests is always among them.
 const KEYS: usize = 128;
-/// How long requests are counted before the result is told.
+/// The length of a counting window.
 const WINDOW: Millis = 500;
-/// Longer keys are not looked at: they would be kept 128 times.
+/// Longer keys are ignored, to bound the memory of the counters.
 const LONGEST: usize = 1024;
 
 #[derive(Clone, Debug, Default)]
@@ -18,7 +18,7 @@ struct Counter {
     key: Vec<u8>,
     reads: u32,
     writes: u32,
-    /// What of the counts may be another key's, which had this counter before.
+    /// The count taken over from the counter's previous key: the maximum overestimate.
     inherited: u32,
 }
 
@@ -28,30 +28,30 @@ impl Counter {
     }
 }
 
-/// A key that is asked for often.
+/// A frequently requested key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HotKey {
     /// Its database.
     pub database: u8,
     /// Its name.
     pub key: Vec<u8>,
-    /// Requests a second that read it, by the last count.
+    /// Reads per second in the last window.
     pub reads: u64,
-    /// Requests a second that write it.
+    /// Writes per second in the last window.
     pub writes: u64,
 }
 
 impl HotKey {
-    /// How often it is asked for in a second, whatever for.
+    /// Reads plus writes per second.
     pub fn requests(&self) -> u64 {
         self.reads + self.writes
     }
 }
 
-/// Counts requests by their keys.
+/// Counts sampled requests by key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Heat {
-    /// Requests until the next one that is looked at.
+    /// The number of requests to skip before the next sample.
     until: u32,
     random: u32,
     counters: Vec<Counter>,
@@ -60,7 +60,7 @@ pub(crate) struct Heat {
 }
 
 impl Heat {
-    /// Whether a request is one that is looked at.
+    /// Whether to sample this request.
     #[inline]
     pub fn is_due(&mut self) -> bool {
         match self.until.checked_sub(1) {
@@ -69,7 +69,7 @@ impl Heat {
                 false
             }
             None => {
-                // By chance, lest a client's own rhythm hides a key.
+                // Random gaps, so that a periodic access pattern cannot hide a key.
                 self.random = self
                     .random
                     .wrapping_mul(1_664_525)
@@ -80,7 +80,7 @@ impl Heat {
         }
     }
 
-    /// Counts a key of a request that is looked at.
+    /// Counts a key of a sampled request.
     pub fn count(&mut self, database: u8, key: &[u8], hash: u64, writes: bool) {
         if key.len() > LONGEST {
             return;
@@ -96,7 +96,7 @@ impl Heat {
         }
     }
 
-    /// A new key takes the counter with the least, and its count as what it may have missed.
+    /// Gives the lowest counter to a new key, which inherits its count.
     fn counter_for(&mut self, database: u8, key: &[u8], hash: u64) -> &mut Counter {
         if self.counters.len() < KEYS {
             self.counters.push(Counter::default());
@@ -114,14 +114,14 @@ impl Heat {
         counter
     }
 
-    /// Ends a count when it is time.
+    /// Ends the current window if it is due.
     pub fn turn(&mut self, now: Millis) {
         let took = now.saturating_sub(self.since);
         if took < WINDOW {
             return;
         }
         let rate = |count: u32| u64::from(count) * u64::from(EVERY) * 1000 / took;
-        // One request that was looked at says nothing.
+        // A single sample is noise.
         let counted = self
             .counters
             .drain(..)
@@ -139,7 +139,7 @@ impl Heat {
         self.since = now;
     }
 
-    /// The keys of the last count, the hottest first.
+    /// The keys of the last window, hottest first.
     pub fn hottest(&self) -> &[HotKey] {
         &self.hottest
     }

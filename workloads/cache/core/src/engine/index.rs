@@ -9,10 +9,10 @@ use super::table::Table;
 use crate::memory::{Pages, Place};
 use crate::slot::{self, SLOTS};
 
-/// Databases that SELECT knows.
+/// The number of databases.
 pub const DATABASES: u8 = 16;
 
-/// A key with all that is computed of it, once per request.
+/// A key with its hash and slot, computed once per request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Key<'a> {
     pub name: &'a [u8],
@@ -22,7 +22,7 @@ pub(crate) struct Key<'a> {
 }
 
 impl Key<'_> {
-    /// A number that another key, or the same one in another database, almost never has.
+    /// A fingerprint of the key and its database. Collisions are very rare.
     pub fn identity(&self) -> u64 {
         self.hash ^ (u64::from(self.database) << 16)
     }
@@ -51,7 +51,7 @@ impl Hashing {
         hasher.finish()
     }
 
-    /// Without a cluster the hash chooses the slot: nobody asks for it, and equal tags need not lie together.
+    /// In standalone mode the slot comes from the hash: clients never see it, and hash tags need not be honoured.
     pub fn key<'a>(&self, database: u8, name: &'a [u8]) -> Key<'a> {
         let hash = self.hash(name);
         let slot = match self.in_cluster {
@@ -69,7 +69,7 @@ impl Hashing {
 
 #[derive(Debug, Default)]
 struct Database {
-    /// None at all while the database was never written to.
+    /// Empty until the first write to the database.
     slots: Vec<Table<Place>>,
     keys: usize,
 }
@@ -91,7 +91,7 @@ impl Index {
         }
     }
 
-    /// What the tables take.
+    /// The memory used by the tables.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -120,7 +120,7 @@ impl Index {
         table.find(key.hash, |place| pages.entry(*place).key() == key.name)
     }
 
-    /// Where a key probably lies, if it is there: its name is not compared.
+    /// The probable address of a key. Only the hash is compared.
     pub fn likely(&self, key: &Key<'_>) -> Option<Place> {
         let table = self.table(key.database, key.slot)?;
         table.find(key.hash, |_| true)
@@ -155,7 +155,7 @@ impl Index {
         self.bytes = self.bytes + table.bytes() - before;
     }
 
-    /// A key's entry lies elsewhere now.
+    /// Updates the address of a key's entry.
     pub fn moved(&mut self, key: &Key<'_>, from: Place, to: Place) {
         let database = &mut self.databases[usize::from(key.database)];
         if let Some(table) = database.slots.get_mut(usize::from(key.slot)) {

@@ -1,4 +1,4 @@
-//! What INFO says of the engine.
+//! The engine's sections of `INFO`.
 
 use super::{DATABASES, Engine};
 

@@ -1,14 +1,14 @@
-//! Leases: of all who ask for a value that is missing or old, one fetches it anew.
+//! Fill leases against cache stampedes: of all clients that miss a key, only one fetches the value.
 //!
-//! Who wins gets a token, and writes with it; whoever writes or deletes the key meanwhile ends the lease, so that an old
-//! value never follows a new one. Leases live in the primary's memory: after a fail-over another may win.
+//! The winner gets a token to write with. A write or delete of the key invalidates the lease, so a stale value never overwrites
+//! a newer one. Leases are not replicated: after a failover another client may win.
 
 use hashbrown::HashTable;
 
 use super::{Key, Settings, Unkept};
 use crate::Millis;
 
-/// One lease may be held for so many bytes of the budget: none can be evicted, and so they take a sixteenth at most.
+/// One lease is allowed per this many bytes of budget. Leases cannot be evicted, and this caps them at a sixteenth.
 const BUDGET_OF_EACH: u64 = 1024;
 
 #[derive(Clone, Copy, Debug)]
@@ -28,12 +28,12 @@ pub(crate) struct Leases {
     most: usize,
 }
 
-/// Who is to fetch a value.
+/// The result of a lease request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// Whoever asked, with this token.
+    /// The client holds the lease, with this token.
     Yours(u64),
-    /// Somebody else, until then.
+    /// Another client holds the lease until this time.
     Others(Millis),
 }
 
@@ -41,13 +41,13 @@ impl Leases {
     pub fn new(settings: &Settings) -> Self {
         Self {
             held: HashTable::new(),
-            // A token of the primary before is none of this one's. It tells little of the seed, which keys the hashes too.
+            // A random start makes a previous primary's tokens invalid. It exposes few bits of the seed, which also keys hashes.
             token: settings.seed >> 48 << 32,
             most: (settings.memory / BUDGET_OF_EACH) as usize,
         }
     }
 
-    /// Gives a lease on a key unless it is held.
+    /// Grants a lease on a key unless it is held.
     pub fn ask(&mut self, key: &Key<'_>, now: Millis, length: Millis) -> Result<Turn, Unkept> {
         let is_full = self.held.len() >= self.most;
         let hash = key.identity();
@@ -73,7 +73,7 @@ impl Leases {
         Ok(Turn::Yours(self.token))
     }
 
-    /// Whether a token is good: it is given back then.
+    /// Consumes a token. Returns whether its lease was still valid.
     pub fn redeem(&mut self, key: &Key<'_>, now: Millis, token: u64) -> bool {
         let hash = key.identity();
         match self.held.find_entry(hash, |lease| lease.hash == hash) {
@@ -82,7 +82,7 @@ impl Leases {
         }
     }
 
-    /// A key was written or deleted: whoever fetches its value fetches an old one.
+    /// Drops the lease of a key that was written or deleted, because its holder's value is stale.
     #[inline]
     pub fn end(&mut self, key: &Key<'_>) {
         if self.held.is_empty() {
@@ -94,12 +94,12 @@ impl Leases {
         }
     }
 
-    /// All keys were deleted.
+    /// Drops all leases.
     pub fn clear(&mut self) {
         self.held = HashTable::new();
     }
 
-    /// Forgets those that nobody came back with.
+    /// Drops the expired leases.
     pub fn sweep(&mut self, now: Millis) {
         self.held.retain(|lease| lease.until > now);
         if self.held.len() < self.held.capacity() / 8 {

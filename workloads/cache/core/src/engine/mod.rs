@@ -1,4 +1,4 @@
-//! The engine: one total order of requests, each answered at once.
+//! The storage engine: executes requests one at a time, each to completion.
 
 #[cfg(test)]
 mod bounds;
@@ -55,28 +55,28 @@ pub(crate) use space::{LONGEST, Space, Unkept};
 pub(crate) use transaction::Watch;
 pub(crate) use walk::Cursor;
 
-/// How often the engine wants to be called where it has nothing to do, and where entries will expire.
+/// The tick intervals without and with keys that have an expiry.
 const IDLE: Millis = 500;
 const OFTEN: Millis = 100;
-/// Entries that are looked at for their expiry before the next request has its turn.
+/// The maximum expiry work per tick, so that requests are not delayed.
 const STEPS: usize = 1000;
 
-/// What an engine is made with.
+/// The engine's configuration.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The budget: all that the cache may hold, in bytes.
+    /// The memory budget of the whole cache, in bytes.
     pub memory: u64,
-    /// Who goes when there is no room.
+    /// The eviction policy.
     pub eviction: Eviction,
-    /// By up to so many percent of its time to live, less than 100, an entry expires sooner.
+    /// TTLs are shortened by a random amount of up to this percentage. Less than 100.
     pub jitter_percent: u8,
-    /// For hashes that no client can foresee, and for RANDOMKEY.
+    /// Seeds the key hashes, so that clients cannot predict them, and random commands.
     pub seed: u64,
-    /// Whether it is one of many: then it answers for the slots it was told to serve, and only database 0 exists.
+    /// Cluster mode: only the assigned slots are served, and only database 0 exists.
     pub cluster: bool,
-    /// Whether changes are to be noted for others.
+    /// Whether changes are recorded for replication.
     pub journal: bool,
-    /// What a client has to say before anything else, if anything.
+    /// The password that clients must authenticate with.
     pub password: Option<Vec<u8>>,
 }
 
@@ -94,73 +94,73 @@ impl Default for Settings {
     }
 }
 
-/// What the budget is spent on, in bytes.
+/// The use of the memory budget, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
-    /// What there is.
+    /// The budget (`maxmemory`).
     pub budget: u64,
-    /// The pages that entries lie in, with their holes.
+    /// The entry pages, including free chunks.
     pub entries: u64,
-    /// What leads to the entries, and what is known of their use.
+    /// The key index, eviction metadata and other lookup structures.
     pub index: u64,
-    /// What was declared: the program, connections, backlog.
+    /// Memory outside the engine: the program, connections and the replication backlog.
     pub declared: u64,
 }
 
 impl Ledger {
-    /// All that is spent.
+    /// The total in use.
     pub fn used(&self) -> u64 {
         self.entries + self.index + self.declared
     }
 }
 
-/// What happened, in numbers that only grow.
+/// Counters for `INFO` and metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Statistics {
     /// Requests.
     pub commands: u64,
-    /// Those that were answered with an error.
+    /// Error replies.
     pub errors: u64,
-    /// Keys that were read and there.
+    /// Keyspace hits.
     pub hits: u64,
-    /// Keys that were read and not there.
+    /// Keyspace misses.
     pub misses: u64,
-    /// Entries that expired.
+    /// Expired keys.
     pub expired: u64,
-    /// Entries that went to make room.
+    /// Evicted keys.
     pub evicted: u64,
 }
 
-/// What became of a request.
+/// The result of executing a request.
 #[derive(Clone, Copy, Debug)]
 pub enum Outcome {
-    /// It is answered.
+    /// The reply is written.
     Done,
-    /// It is answered, and the connection is to be closed when the answer has left.
+    /// The reply is written. Close the connection after sending it.
     Close,
-    /// It was run, but its reply is too long: the connection is to be closed. Nothing is written.
+    /// The command ran, but its reply is too large and was not written. Close the connection.
     Overflow,
-    /// Its keys are in a slot that is not served here. Nothing is written: the caller knows who serves it.
+    /// The keys' slot is not served here. No reply is written: the caller redirects the client.
     Elsewhere {
         /// The slot.
         slot: u16,
     },
-    /// It is a command of the caller's. Nothing is written.
+    /// The caller must execute this command. No reply is written.
     Shell(&'static Command),
-    /// It is to be answered with how many replicas have what the client wrote. Nothing is written.
+    /// The caller must reply with the number of replicas that have the client's writes.
     Wait(Wait),
 }
 
-/// What WAIT asks for.
+/// The arguments of WAIT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wait {
-    /// So many replicas are enough.
+    /// The number of replicas to wait for.
     pub replicas: u64,
-    /// After so many milliseconds fewer are; after 0 never.
+    /// The timeout in milliseconds; 0 for none.
     pub millis: u64,
 }
 
-/// The cache.
+/// The keyspace with its command execution. It does no I/O.
 #[derive(Debug)]
 pub struct Engine {
     space: Space,
@@ -199,7 +199,7 @@ impl Engine {
         }
     }
 
-    /// Answers one request at the end of `out`. What it changed is one frame of the journal.
+    /// Executes one request and appends the reply to `out`. Its changes form one journal frame.
     pub fn execute(
         &mut self,
         session: &mut Session,
@@ -265,7 +265,7 @@ impl Engine {
         }
     }
 
-    /// The command of a request that may be run, or queued.
+    /// Resolves and validates a request. A failure aborts the open transaction.
     fn admit(
         &mut self,
         session: &mut Session,
@@ -294,7 +294,7 @@ impl Engine {
         }
         if self.in_cluster {
             let routed = self.route(session, command, args);
-            // Whatever EXEC answers, its client takes the transaction to be over.
+            // The client considers the transaction finished whatever EXEC replies.
             if routed.is_err() && command.flags.has(Flags::RUNS_QUEUE) {
                 session.discard();
             }
@@ -353,7 +353,7 @@ impl Engine {
         }
     }
 
-    /// Deletes what has expired, a bounded piece of it. Returns when it wants to be called again.
+    /// Runs a bounded amount of active expiry. Returns the time of the next tick.
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.space.now = now;
         self.heat.turn(now);
@@ -366,19 +366,19 @@ impl Engine {
         }
     }
 
-    /// What changed since the journal was cleared.
+    /// The changes since the journal was last cleared.
     pub fn journal(&mut self) -> &mut Journal {
         &mut self.space.journal
     }
 
-    /// From now on it takes over what a primary did, and neither expires nor evicts by itself; or it does so again.
+    /// Switches replica mode, in which the engine neither expires nor evicts keys itself.
     pub fn follow(&mut self, yes: bool) {
         self.space.follows = yes;
         self.settle();
     }
 
-    /// Takes over what a primary noted. No key goes for it, since those who follow this one would not be told: see
-    /// [`Engine::settle`].
+    /// Applies a replicated frame. It evicts nothing, because the journal is paused and this node's own replicas would miss the
+    /// evictions: see [`Engine::enforce_budget`].
     pub fn apply(&mut self, frame: crate::change::Frame<'_>, now: Millis) -> Result<(), Damaged> {
         self.space.now = now;
         let was_on = self.space.journal.pause();
@@ -391,13 +391,13 @@ impl Engine {
         applied
     }
 
-    /// Lets keys go until the budget is kept, unless it follows.
+    /// Evicts keys until memory is within the budget. A replica evicts nothing.
     pub fn settle(&mut self) {
         self.space.settle();
         self.space.journal.close();
     }
 
-    /// Answers for these slots from now on. What is in others stays until it is dropped.
+    /// Sets the served slots. Keys in other slots stay until they are dropped.
     pub fn serve(&mut self, slots: &Slots) {
         self.served = slots.clone();
     }
@@ -440,7 +440,7 @@ impl Engine {
         (0..DATABASES).all(|database| self.len(database) == 0)
     }
 
-    /// So many clients may be connected: CONFIG tells it.
+    /// Sets the `maxclients` that CONFIG GET reports.
     pub fn admits(&mut self, clients: usize) {
         self.config.set(MAX_CLIENTS, &clients.to_string());
     }
@@ -451,57 +451,57 @@ impl Engine {
         (seconds > 0).then_some(seconds * 1000)
     }
 
-    /// No value grows beyond `value` bytes. A reply that is longer than `reply` is not made: [`Outcome::Overflow`].
+    /// Sets the maximum value and reply sizes, in bytes. A larger reply gives [`Outcome::Overflow`].
     pub fn limit(&mut self, value: usize, reply: usize) {
         self.space.longest = value;
         self.longest_reply = reply;
     }
 
-    /// What the caller holds of the budget. If that is more than before, entries may have to go.
+    /// Sets how much of the budget the caller uses. An increase may evict keys.
     pub fn declare(&mut self, bytes: u64) {
         self.space.declare(bytes);
         self.space.journal.close();
     }
 
-    /// The most that the caller can hold, when all has gone that can.
+    /// The most that the caller could use after evicting everything evictable.
     pub fn most_declared(&self) -> u64 {
         self.space.most_declared() as u64
     }
 
-    /// What is written is there so many times more until it has left: room is kept for that.
+    /// Sets how many temporary copies of a write exist until it is replicated. Memory is reserved for them.
     pub fn expect_copies(&mut self, copies: usize) {
         self.space.budget.copies = copies;
     }
 
-    /// What the budget is spent on.
+    /// The current use of the budget.
     pub fn ledger(&self) -> Ledger {
         self.space.ledger()
     }
 
-    /// What happened.
+    /// The counters.
     pub fn statistics(&self) -> &Statistics {
         &self.space.statistics
     }
 
-    /// The keys that are asked for most, by the last count, which `tick` ends twice a second.
+    /// The most requested keys of the last window. `tick` ends a window twice per second.
     pub fn hot_keys(&self) -> &[HotKey] {
         self.heat.hottest()
     }
 
-    /// From so many requests a second on a key is a hot one: CONFIG's `hot-key-requests`.
+    /// Sets CONFIG's `hot-key-requests`: the requests per second from which a key is hot.
     pub fn set_hot_key_requests(&mut self, requests: u32) {
         self.config
             .set(config::HOT_KEY_REQUESTS, &requests.to_string());
     }
 
-    /// How many of them are asked for as often as CONFIG's `hot-key-requests` says, or more often.
+    /// The number of keys at or above `hot-key-requests`.
     pub fn count_hot_keys(&self) -> usize {
         let least = self.config.number(config::HOT_KEY_REQUESTS);
         let is_hot = |hot: &&HotKey| hot.requests() as i64 >= least;
         self.hot_keys().iter().take_while(is_hot).count()
     }
 
-    /// A request of this client took so many microseconds: SLOWLOG tells of it, if that is long, and if it holds no password.
+    /// Adds a request to the slow log if it was slow, unless it may contain a password.
     pub fn timed(
         &mut self,
         session: &Session,

@@ -1,4 +1,4 @@
-//! Any requests are answered as a plain map would, and a replica ends where its primary does.
+//! Model-based tests: replies match those of a plain map, and a replica converges to its primary.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ enum Value {
     Hash(BTreeMap<String, String>),
 }
 
-/// What the engine should do, as simply as it can be said.
+/// The reference model of the keyspace.
 #[derive(Default)]
 struct Model(BTreeMap<&'static str, (Value, Option<Millis>)>);
 
@@ -50,7 +50,7 @@ impl Model {
         }
     }
 
-    /// The request in words, and its answer.
+    /// Returns the request's text and the expected reply.
     fn run(&mut self, (what, key, other, number): Request, now: Millis) -> (String, String) {
         self.0
             .retain(|_, (_, expires)| expires.is_none_or(|at| at > now));
@@ -171,7 +171,7 @@ proptest! {
         prop_assert_eq!(contents(&mut replica), contents(&mut primary));
     }
 
-    /// Any words at all: refused or answered, never a panic, one reply each.
+    /// Arbitrary arguments never cause a panic, and always get a reply.
     #[test]
     fn any_bytes_are_answered(
         requests in prop::collection::vec((0..crate::command::all().len(), prop::collection::vec(word(), 0..5)), 1..30),
@@ -187,7 +187,7 @@ proptest! {
     }
 }
 
-/// What commands expect somewhere, and what nobody expects.
+/// An argument: a keyword or boundary value, or random bytes.
 fn word() -> impl Strategy<Value = Vec<u8>> {
     let known = [
         "a",

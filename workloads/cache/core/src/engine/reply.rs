@@ -1,4 +1,4 @@
-//! A command is run so that its reply takes no memory for which there is no room: a few words can ask for gigabytes.
+//! Runs commands with a bounded reply size. A short request can ask for gigabytes.
 
 use quorate_resp::Args;
 
@@ -7,21 +7,21 @@ use super::room::FREELY;
 use crate::Session;
 use crate::command::{Call, Command, Flags, Stop};
 
-/// What the journal says of a word besides its bytes, at most.
+/// The maximum journal overhead per argument.
 const OF_WORD: usize = 8;
 
 type Run = fn(&mut Call<'_>) -> Result<(), Stop>;
 
-/// Where in its output the reply lies that is being made.
+/// The bounds of the current reply in the output buffer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Making {
     pub start: usize,
-    /// Where it would be as long as one may be.
+    /// The offset at which the reply reaches its size limit.
     pub end: usize,
 }
 
 impl Making {
-    /// Nobody will get it: nothing more is written.
+    /// Abandons the reply: nothing more is written.
     pub fn give_up(&mut self) {
         self.end = 0;
     }
@@ -32,7 +32,7 @@ impl Making {
 }
 
 impl Engine {
-    /// Runs a command that writes. It tells one value at most, for which there always is room.
+    /// Runs a write command. Its reply has at most one value, and memory is always reserved for that.
     pub(super) fn write(
         &mut self,
         (command, run): (&'static Command, Run),
@@ -50,7 +50,7 @@ impl Engine {
         done
     }
 
-    /// Runs one that does not. Of a long reply the first run only finds the length; it is made when there is room.
+    /// Runs a read command. For a large reply the first run only measures it, and a second builds it after reserving memory.
     pub(super) fn read(
         &mut self,
         (command, run): (&'static Command, Run),
@@ -84,7 +84,7 @@ impl Engine {
     }
 }
 
-/// What a command brings for the journal, without its longest word: known before, so that none is refused half done.
+/// A command's journal size without its longest argument. It is checked up front, so that no command fails half done.
 fn brought(command: &Command, args: Args<'_>) -> usize {
     if !command.flags.has(Flags::GROWS) {
         return 0;

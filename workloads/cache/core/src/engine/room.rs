@@ -1,31 +1,31 @@
-//! Room within the budget. It is made before it is taken: for entries, and for what a request needs beside them for a moment.
+//! The memory budget. Keys are evicted before memory is allocated, for entries and for a request's temporary needs.
 
 use super::space::{Space, Unkept};
 use super::{Ledger, Settings};
 use crate::memory::Place;
 
-/// So much a request takes without asking.
+/// A request may use this much without a reservation.
 pub(super) const FREELY: usize = 256 << 10;
-/// One part of so many of the memory is all that a request takes when it asks.
+/// A request may reserve at most 1/N of the memory.
 const PART_OF_REQUEST: usize = 4;
-/// The same for what it writes for replicas. Each has all of that before it can let a key go for it.
+/// A request's journal frame may be 1/N of the memory. A replica buffers the whole frame before it can free any key.
 const PART_OF_FRAME: usize = 16;
-/// The same for the names of the keys that go for it: where these are long, to tell them takes more room than is made.
+/// The names of the keys evicted for one frame may be 1/N. For long keys, journalling the eviction costs more than it frees.
 const PART_OF_NAMES: usize = 32;
-/// The same for what a replica takes beyond the budget for its own clients, since it cannot make room.
+/// A replica cannot evict, so it may exceed the budget by 1/N for its own clients.
 const PART_OF_READERS: usize = 32;
 
-/// What there is, and what is spoken for.
+/// The memory limit and the reservations against it.
 #[derive(Debug)]
 pub(super) struct Budget {
     bytes: usize,
-    /// What it was given: clients may ask for less, never for more.
+    /// The configured limit. `CONFIG SET maxmemory` can only go lower.
     given: usize,
-    /// What others hold of it: the program, connections, backlog.
+    /// Memory outside the engine: the program, connections and the replication backlog.
     declared: usize,
-    /// What the request takes that is being answered: its reply, or what it leaves in its session.
+    /// Reserved for the current request: its reply, or the state that it adds to its session.
     passing: usize,
-    /// How often what is written is there once more, for a moment.
+    /// The number of temporary copies of a write.
     pub copies: usize,
 }
 
@@ -42,7 +42,7 @@ impl Budget {
 }
 
 impl Space {
-    /// A chunk of this size. Others may have moved, or gone, to make room.
+    /// Allocates a chunk. This may move or evict other entries.
     pub(super) fn room(&mut self, size: usize) -> Result<Place, Unkept> {
         if size > self.limit(size) && !self.follows {
             return Err(Unkept::Full);
@@ -52,22 +52,22 @@ impl Space {
                 return Ok(place);
             }
             if !self.reclaim() {
-                // A replica keeps what its primary has.
+                // A replica must store everything that its primary has, even beyond the budget.
                 let limit = if self.follows { usize::MAX } else { 0 };
                 return self.pages.take(size, limit).ok_or(Unkept::Full);
             }
         }
     }
 
-    /// Makes more room, if there is a way. On a replica nobody goes for it: the primary says who does.
+    /// Frees some memory, if possible. A replica never evicts: its primary decides that.
     fn reclaim(&mut self) -> bool {
         let may_evict =
             !self.follows && self.journal.deleted() <= self.budget.given / PART_OF_NAMES;
         self.pages.trim() || self.vacate() || may_evict && self.evict()
     }
 
-    /// What the pages may take, where an entry of this size is to be among them. Any request may tell the longest value, move it,
-    /// or send it to replicas: room for that is kept, so that no value goes for being asked for.
+    /// The memory available to pages when an entry of this size is added. Headroom is kept for returning, moving or replicating
+    /// the largest value, so that reading a value never evicts it.
     fn limit(&self, size: usize) -> usize {
         let (budget, value) = (&self.budget, self.pages.longest().max(size));
         let moment = value.max(budget.passing) + budget.copies * value.max(self.journal.written());
@@ -75,7 +75,7 @@ impl Space {
         budget.bytes.saturating_sub(taken)
     }
 
-    /// What leads to the entries, and what is known of them.
+    /// The memory of the index and other metadata.
     fn overhead(&self) -> usize {
         self.index.bytes()
             + self.policy.size()
@@ -84,24 +84,24 @@ impl Space {
             + self.large.size()
     }
 
-    /// Evicts until the budget is kept, as far as that is possible.
+    /// Evicts until memory is within the budget, as far as possible.
     pub fn settle(&mut self) {
         while self.pages.bytes() > self.limit(0) && self.reclaim() {}
     }
 
-    /// The most that others can hold of the budget, when all has gone that can.
+    /// The most that can be used outside the engine after evicting everything evictable.
     pub(super) fn most_declared(&self) -> usize {
         let mut most = self.budget.bytes;
         let mut stays = self.overhead();
         if self.follows {
             most += most / PART_OF_READERS;
-            // Its primary may send the longest value at any time.
+            // The primary may send the largest value at any time.
             stays += self.pages.bytes() + self.pages.longest();
         }
         most.saturating_sub(stays)
     }
 
-    /// Makes room for so many bytes that the request which is being answered takes beside the entries.
+    /// Reserves temporary memory for the current request.
     pub fn pass(&mut self, bytes: usize) -> Result<(), Unkept> {
         if bytes <= FREELY {
             return Ok(());
@@ -118,14 +118,14 @@ impl Space {
         }
     }
 
-    /// The request is answered.
+    /// Releases the reservation and ends the request's journal frame.
     pub(super) fn passed(&mut self) {
         self.budget.passing = 0;
         self.journal.close();
     }
 
-    /// Whether a request may write once more, after what it wrote and so many bytes besides. The last value is not counted: a
-    /// single one may be longer than all that.
+    /// Checks that the journal frame has room for `bytes` more. The next value is not counted, so a single value may exceed the
+    /// limit.
     pub fn may_write(&self, bytes: impl FnOnce() -> usize) -> Result<(), Unkept> {
         let most = self.budget.given / PART_OF_FRAME;
         match self.journal.is_on() && self.journal.written() + bytes() > most {
@@ -148,7 +148,7 @@ impl Space {
         self.settle();
     }
 
-    /// Keeps less than it was given, or all of it again. False if it was given less.
+    /// Lowers the limit, or restores it with `None`. Returns false if `bytes` exceeds the configured limit.
     pub fn restrain(&mut self, bytes: Option<u64>) -> bool {
         let bytes = bytes.map_or(self.budget.given, |bytes| bytes as usize);
         if bytes > self.budget.given {

@@ -1,4 +1,4 @@
-//! In a cluster: whether a request is answered here.
+//! Cluster routing: decides whether this node serves a request.
 
 use quorate_resp::Args;
 
@@ -8,7 +8,7 @@ use crate::command::{self, Command, Flags, Refusal, Stop};
 use crate::slot;
 
 impl Engine {
-    /// Lets a request pass whose keys lie in one slot that is served here.
+    /// Accepts a request if all its keys are in one slot that is served here.
     pub(super) fn route(
         &self,
         session: &Session,
@@ -36,14 +36,14 @@ impl Engine {
         }
     }
 
-    /// A replica answers readers who take what may be old.
+    /// A replica serves only reads, and only on READONLY connections.
     fn answers(&self, session: &Session, writes: bool, slot: u16) -> bool {
         let may = !self.space.follows || session.readonly && !writes;
         may && self.served.contains(slot)
     }
 }
 
-/// Where the keys of a request lie, which have to lie where those before them do.
+/// Checks that a request's keys are in `slot`, which the first key sets.
 fn place(command: &Command, args: Args<'_>, slot: &mut Option<u16>) -> Result<(), Refusal> {
     for key in command.keys(args) {
         let own = slot::of(key);

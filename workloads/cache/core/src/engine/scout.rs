@@ -1,7 +1,7 @@
-//! Reads ahead in a pipeline.
+//! Prefetches the entries of pipelined requests into the CPU cache.
 //!
-//! Among a million entries a lookup waits for memory several times. With a whole request between one lookup and the next all of
-//! that adds up; looked up in a row the keys come into the processor's cache together.
+//! With a million entries, each lookup has several cache misses. They add up when a whole request runs between lookups, but
+//! overlap when the lookups run back to back.
 
 use std::hint::black_box;
 
@@ -10,17 +10,17 @@ use quorate_resp::Parser;
 use super::{Engine, Key};
 use crate::Session;
 
-/// Requests that are looked at together.
+/// The number of requests prefetched together.
 const AHEAD: usize = 16;
-/// What the processor fetches at once.
+/// The CPU's cache line size.
 const LINE: usize = 64;
 
-/// See the module.
+/// Parses ahead in a client's input and touches the entries that it names.
 #[derive(Debug, Default)]
 pub struct Scout(Parser);
 
 impl Scout {
-    /// Fetches the entries that the next requests of a client ask for. How many bytes these requests have.
+    /// Prefetches the entries of the next requests. Returns the length of those requests in bytes.
     pub fn look(&mut self, engine: &Engine, session: &Session, input: &[u8]) -> usize {
         let mut keys = [None; AHEAD];
         let mut at = 0;
@@ -32,7 +32,7 @@ impl Scout {
                 }
                 break;
             };
-            // For nearly all commands that is their first key; if it is none, nothing is found.
+            // For nearly all commands this is the first key. Otherwise the lookup just misses.
             let name = self.0.args(rest).get(1);
             *key = name.map(|name| Key {
                 name: &[],
@@ -70,7 +70,7 @@ mod tests {
         let get = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
         assert_eq!(look(&get.repeat(3)), 3 * get.len());
         assert_eq!(look(&get.repeat(AHEAD + 3)), AHEAD * get.len());
-        // What is cut off, or no request at all, is left for whoever answers; the next client's begins anew.
+        // A partial or malformed request is left to the real parser, and does not affect the next call.
         assert_eq!(look(&get.repeat(3)[..2 * get.len() + 9]), 2 * get.len());
         assert_eq!(look(&[&get[..], b"*1\r\nfooz\r\n"].concat()), get.len());
         assert_eq!(look(b"get k\r\nping\r\n"), 13);

@@ -1,4 +1,4 @@
-//! Requests that took long, as SLOWLOG tells them.
+//! The slow log behind `SLOWLOG`.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -8,10 +8,10 @@ use quorate_resp::{Args, Reply};
 use super::Config;
 use crate::{Millis, Session};
 
-/// Words of a request that are kept, and bytes of a word.
+/// Limits on the arguments stored per entry.
 const WORDS: usize = 32;
 const BYTES: usize = 128;
-/// Requests that are kept, whatever CONFIG says: their words are no part of the budget.
+/// A hard cap on `slowlog-max-len`, because the log is not counted in the memory budget.
 const MOST: i64 = 1024;
 
 #[derive(Clone, Debug)]
@@ -24,12 +24,12 @@ struct Slow {
     client: Vec<u8>,
 }
 
-/// The last of them.
+/// The most recent slow requests.
 #[derive(Clone, Debug)]
 pub(crate) struct SlowLog {
     kept: VecDeque<Slow>,
     noted: u64,
-    /// What takes so many microseconds is slow.
+    /// `slowlog-log-slower-than`.
     least: u64,
     most: usize,
 }
@@ -46,16 +46,16 @@ impl SlowLog {
         log
     }
 
-    /// Takes over what CONFIG says by now.
+    /// Applies the current CONFIG values.
     pub fn heed(&mut self, config: &Config) {
-        // Negative: nothing is slow.
+        // A negative threshold disables the log.
         let least = config.number("slowlog-log-slower-than");
         self.least = least.try_into().unwrap_or(u64::MAX);
         self.most = config.number("slowlog-max-len").clamp(0, MOST) as usize;
         self.kept.truncate(self.most);
     }
 
-    /// Whether that is slow.
+    /// Whether a duration reaches the threshold.
     pub fn is_slow(&self, micros: u64) -> bool {
         micros >= self.least
     }
@@ -93,7 +93,7 @@ impl SlowLog {
         self.kept.clear();
     }
 
-    /// The newest first.
+    /// Writes up to `count` entries, newest first.
     pub fn tell(&self, count: usize, reply: &mut Reply<'_>) {
         reply.array(count.min(self.kept.len()));
         for slow in self.kept.iter().take(count) {

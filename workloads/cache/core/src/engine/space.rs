@@ -1,6 +1,6 @@
-//! The entries of all databases within one budget: how they are found, written, expired and evicted.
+//! The keyspace: lookup, writes, expiry and eviction for all databases, within one memory budget.
 //!
-//! Whatever changes an entry passes through here, so that it is journalled, counted and seen by WATCH.
+//! Every change to an entry goes through here, so that it is journalled, counted and visible to WATCH.
 
 use std::ops::Range;
 
@@ -20,13 +20,13 @@ use crate::eviction::{Eviction, Policy};
 use crate::memory::{Entry, Kind, Layout, PAGE, Pages, Place};
 use crate::slot::{SLOTS, Slots};
 
-/// The longest value, as Redis has it.
+/// The maximum value length, as in Redis.
 pub(crate) const LONGEST: usize = 512 << 20;
 
-/// Why an entry cannot be kept.
+/// Why a write failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub(crate) enum Unkept {
-    /// There is no room, and nothing can go.
+    /// Memory is full and nothing can be evicted.
     #[error("OOM command not allowed when used memory > 'maxmemory'.")]
     Full,
     #[error("ERR key is longer than {} bytes", Layout::KEY)]
@@ -43,11 +43,11 @@ pub(crate) enum Unkept {
 
 #[derive(Debug)]
 pub(crate) struct Space {
-    /// When it is, for all that follows.
+    /// The time of the current request or tick.
     pub now: Millis,
-    /// Whether it takes over what a primary did, and does nothing by itself.
+    /// A replica applies its primary's changes, and neither expires nor evicts keys itself.
     pub follows: bool,
-    /// No value grows beyond it: each is copied whole when it moves, and for each replica.
+    /// The limit to which a value may grow. A value is copied whole when it moves, and for each replica.
     pub longest: usize,
     pub journal: Journal,
     pub statistics: Statistics,
@@ -57,12 +57,12 @@ pub(crate) struct Space {
     pub(super) pages: Pages,
     pub(super) index: Index,
     wheel: Wheel,
-    /// How many entries of each database will expire.
+    /// The number of keys with an expiry, per database.
     expiring: [usize; DATABASES as usize],
     eviction: Eviction,
     pub(super) policy: Box<dyn Policy>,
     pub(super) budget: Budget,
-    /// Values that have to lie elsewhere while they grow.
+    /// Holds a value while its entry is reallocated.
     scratch: Vec<u8>,
 }
 
@@ -96,19 +96,19 @@ impl Space {
         self.pages.entry(place)
     }
 
-    /// What an entry takes: its chunk, and its place in the index.
+    /// The memory of an entry: its chunk and its share of the index.
     pub fn bytes(&self, place: Place) -> usize {
         self.pages.size(place) + 2 * size_of::<Place>()
     }
 
-    /// How many keys a database has, expired ones that are still there included.
+    /// The number of keys in a database, including expired ones that are not deleted yet.
     pub fn len(&self, database: u8) -> usize {
         self.index.len(database)
     }
 
     // Reading.
 
-    /// Where a key's entry lies, unless it has expired; it is gone then.
+    /// Finds a key's entry. An expired entry is deleted lazily and not returned.
     pub fn look(&mut self, key: &Key<'_>) -> Option<Place> {
         let place = self.index.find(&self.pages, key)?;
         if self.pages.entry(place).is_expired(self.now) {
@@ -118,7 +118,7 @@ impl Space {
         Some(place)
     }
 
-    /// The same for a reader: it is counted, and keeps the entry from being evicted.
+    /// [`Self::lookup`] for a read: counts the hit or miss, and tells the eviction policy.
     #[inline]
     pub fn read(&mut self, key: &Key<'_>) -> Option<Place> {
         let Some(place) = self.look(key) else {
@@ -132,7 +132,7 @@ impl Space {
 
     // Writing.
 
-    /// Makes an entry what the layout says; `fill` writes its value.
+    /// Creates or replaces an entry. `fill` writes the value.
     pub fn put(
         &mut self,
         key: &Key<'_>,
@@ -145,7 +145,7 @@ impl Space {
         Ok(place)
     }
 
-    /// Makes a string of these bytes.
+    /// Stores a string.
     pub fn set(
         &mut self,
         key: &Key<'_>,
@@ -193,16 +193,16 @@ impl Space {
         Ok(to)
     }
 
-    /// A key has another value: whoever watches it has to know, and whoever fetches its value fetches an old one.
+    /// Invalidates the watches, lease and field index of a key whose value changes.
     fn written(&mut self, key: &Key<'_>) {
         self.versions.changed(key.identity());
         self.leases.end(key);
         self.large.forget(key);
     }
 
-    /// A key's entry lies here from now on.
+    /// Makes `to` the key's entry, and frees the previous one.
     fn enter(&mut self, key: &Key<'_>, to: Place) {
-        // To make room for it the old one may have gone.
+        // The allocation may have evicted the previous entry.
         if let Some(from) = self.index.find(&self.pages, key) {
             self.unschedule(from);
             self.pages.inherit(from, to);
@@ -218,7 +218,7 @@ impl Space {
         self.schedule(to);
     }
 
-    /// Whether a value of one length may have another.
+    /// Checks that a value may grow from one length to another.
     pub fn may_grow(&self, from: usize, to: usize) -> Result<(), Unkept> {
         match to <= from.max(self.longest) {
             true => Ok(()),
@@ -226,7 +226,7 @@ impl Space {
         }
     }
 
-    /// Replaces a piece of an entry's value. The entry may lie elsewhere then.
+    /// Replaces a range of an entry's value. Returns the entry's address, which may have changed.
     pub fn splice(
         &mut self,
         key: &Key<'_>,
@@ -246,7 +246,7 @@ impl Space {
         let mut was_evicted = false;
         let place = if self.pages.suits(place, size) {
             self.written(key);
-            // The longer of both lengths, while bytes go from one place to the other.
+            // Use the longer length while bytes are moved.
             self.pages.set_value_length(place, old.max(length));
             let value = self.pages.value_mut(place);
             if tail > 0 && length != old {
@@ -266,7 +266,7 @@ impl Space {
             let mut kept = std::mem::take(&mut self.scratch);
             kept.clear();
             kept.extend_from_slice(entry.value());
-            // A large value that grows will grow again.
+            // Over-allocate: a large value that grows will probably grow again.
             let spare = if length > old && size > PAGE / 4 {
                 size / 4
             } else {
@@ -286,14 +286,14 @@ impl Space {
                 rest.copy_from_slice(&kept[old - tail..]);
                 self.enter(key, to);
             }
-            // What a large value needed is not kept for ever.
+            // Do not keep a large scratch buffer.
             if kept.capacity() <= PAGE {
                 self.scratch = kept;
             }
             room?
         };
         self.journal.touch(key.slot);
-        // To make room for the rest of it the entry itself may have gone: who follows needs it whole.
+        // If the allocation evicted this very entry, replicas have deleted it and need the whole value.
         if was_evicted {
             self.journal.put(self.pages.entry(place));
         } else {
@@ -302,7 +302,7 @@ impl Space {
         Ok(place)
     }
 
-    /// Lets an entry expire at another time, or never.
+    /// Sets or clears an entry's expiry.
     pub fn expire(
         &mut self,
         key: &Key<'_>,
@@ -331,7 +331,7 @@ impl Space {
         Ok(())
     }
 
-    /// Deletes an entry because somebody wants that.
+    /// Deletes an entry explicitly, as opposed to expiry or eviction.
     pub fn delete(&mut self, place: Place) {
         if self.leases.size() > 0 {
             let entry = self.pages.entry(place);
@@ -342,7 +342,7 @@ impl Space {
         self.discard(place);
     }
 
-    /// Takes an entry out that is in no row of the eviction any more.
+    /// Removes an entry that is already out of the eviction policy's queues.
     fn discard(&mut self, place: Place) {
         self.unschedule(place);
         let entry = self.pages.entry(place);
@@ -355,7 +355,7 @@ impl Space {
         self.pages.give(place);
     }
 
-    // Time.
+    // Expiry.
 
     fn schedule(&mut self, place: Place) {
         if let Some(at) = self.pages.entry(place).expires() {
@@ -371,17 +371,17 @@ impl Space {
         }
     }
 
-    /// How many entries of a database will expire.
+    /// The number of keys with an expiry in a database.
     pub fn expiring(&self, database: u8) -> usize {
         self.expiring[usize::from(database)]
     }
 
-    /// Whether any entry will expire.
+    /// Whether any key has an expiry.
     pub fn expires_any(&self) -> bool {
         !self.wheel.is_empty()
     }
 
-    /// Deletes an entry that has expired, unless the primary is to say so.
+    /// Deletes an expired entry. A replica waits for its primary's deletion instead.
     fn expired(&mut self, place: Place) {
         if !self.follows {
             self.statistics.expired += 1;
@@ -390,7 +390,7 @@ impl Space {
         }
     }
 
-    /// Deletes what has expired, in so many steps at most; whether that was all.
+    /// Active expiry, in at most `steps` steps. Returns whether it finished.
     pub fn sweep(&mut self, mut steps: usize) -> bool {
         self.leases.sweep(self.now);
         if self.follows {
@@ -405,7 +405,7 @@ impl Space {
         self.wheel.is_done(self.now)
     }
 
-    // What makes room.
+    // Eviction and defragmentation.
 
     pub(super) fn evict(&mut self) -> bool {
         let hashing = &self.index.hashing;
@@ -418,7 +418,7 @@ impl Space {
         true
     }
 
-    /// Moves entries together, if that empties a page.
+    /// Compacts entries if that frees a page.
     pub(super) fn vacate(&mut self) -> bool {
         let (index, policy, wheel) = (&mut self.index, &mut self.policy, &mut self.wheel);
         self.pages.vacate(|pages, from, to| {
@@ -438,7 +438,7 @@ impl Space {
         self.eviction
     }
 
-    /// Chooses by other rules from now on. What was learnt of the entries is lost.
+    /// Switches the eviction policy. The access history is lost.
     pub fn set_eviction(&mut self, eviction: Eviction) {
         if eviction == self.eviction {
             return;
@@ -465,7 +465,7 @@ impl Space {
         }
     }
 
-    /// Deletes everything in these slots of database 0, and all at once where nothing else is there.
+    /// Deletes all keys in these slots of database 0, in bulk if there are no others.
     pub fn clear_slots(&mut self, slots: &Slots) {
         match self.has_keys_outside(slots) {
             false => self.clear(0),
@@ -494,7 +494,7 @@ impl Space {
                     self.versions.changed(key.identity());
                 }
             }
-            // Nothing else is there: all memory goes at once.
+            // No other database has keys: free all memory at once.
             self.pages = Pages::new();
             self.index = Index::new(self.index.hashing.clone());
             self.large.clear();

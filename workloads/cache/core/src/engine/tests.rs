@@ -1,4 +1,4 @@
-//! Commands as clients see them. What Redis' own suite covers is left to it.
+//! Command tests from a client's point of view. They skip what Redis's own test suite covers.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ impl Client {
         (outcome, out)
     }
 
-    /// The reply to words without spaces in them, its lines joined by spaces.
+    /// Sends a space-separated request. Returns the reply's lines joined by spaces.
     pub fn ask(&mut self, request: &str) -> String {
         let (_, out) = self.send(request.split(' '));
         String::from_utf8_lossy(&out)
@@ -162,7 +162,7 @@ fn transactions_run_together_or_not_at_all() {
         ("ping", "+QUEUED"),
         ("exec", "*1 +PONG"),
     ]);
-    // That a key expires is a change, that it had expired before is none.
+    // Expiring after WATCH is a change. Having expired before WATCH is not.
     client.check(&[
         ("set e 1 px 10", "+OK"),
         ("watch e", "+OK"),
@@ -238,19 +238,19 @@ fn one_of_all_who_miss_fetches() {
         ("fill a 1 again", "$-1"),
         ("lease a 100", "*2 $4 good :0"),
     ]);
-    // Shortly before its end one fetches it anew, and the others get the old one.
+    // Shortly before the expiry one client refreshes the value, and the others get the old one.
     client.now += 900;
     client.check(&[
         ("lease a 50 early 100", "*2 $4 good :2"),
         ("lease a 50 early 100", "*2 $4 good :-50"),
     ]);
-    // Who takes too long loses the lease.
+    // A holder that takes too long loses the lease.
     client.now += 50;
     client.check(&[
         ("lease a 200 early 100", "*2 $4 good :3"),
         ("fill a 2 late", "$-1"),
     ]);
-    // That the old value expires does not end it, that somebody deletes the key does, even if it is missing.
+    // Expiry of the old value does not invalidate the lease. DEL does, even for a missing key.
     client.now += 60;
     client.check(&[
         ("get a", "$-1"),
@@ -306,7 +306,7 @@ fn a_cluster_answers_for_its_own_slots() {
     assert!(
         matches!(client.send(["get", "b"]), (Outcome::Elsewhere { slot }, out) if slot == elsewhere && out.is_empty())
     );
-    // A replica answers who takes what may be old, and takes no writes.
+    // A replica serves READONLY connections, and no writes.
     client.engine.follow(true);
     assert!(matches!(
         client.send(["get", "a"]).0,
@@ -324,7 +324,7 @@ fn a_cluster_answers_for_its_own_slots() {
         client.send(["del", "a"]).0,
         Outcome::Elsewhere { .. }
     ));
-    // What was queued goes where its keys are.
+    // A queued transaction is redirected by its keys.
     client.engine.follow(false);
     client.check(&[("multi", "+OK"), ("get a", "+QUEUED")]);
     client.engine.serve(&Slots::none());
@@ -368,7 +368,7 @@ fn wait_is_the_callers_and_in_a_transaction_nobodys() {
     ]);
 }
 
-/// Entries whose sizes shift from small to large and back, twice what there is room for each time.
+/// Entry sizes shift from small to large and back. Each phase writes twice the memory.
 #[test]
 fn memory_stays_within_the_budget_whatever_comes() {
     for (eviction, _) in Eviction::ALL {
@@ -474,7 +474,7 @@ fn entries_cost_little() {
         client.send([&b"set"[..], format!("key:{number:012}").as_bytes(), &value]);
     }
     let each = (client.engine.ledger().used() - empty) / count;
-    // Redis 7.0 takes some 170 for these: two objects, a key, a dictionary's entry and its bucket.
+    // Redis 7.0 needs about 170 bytes: two objects, a key, a dictionary entry and its bucket.
     assert!(
         each <= 120,
         "{each} bytes for a key of 16 and a value of 64"
@@ -516,11 +516,11 @@ fn a_walk_meets_what_stays() {
     met.sort();
     assert!(
         met.windows(2).all(|pair| pair[0] != pair[1]),
-        "none is met twice"
+        "no key is returned twice"
     );
 }
 
-/// Everything a client can see, in order.
+/// The sorted keys with their values and expiries.
 pub fn contents(client: &mut Client) -> Vec<String> {
     client.now += 1;
     client.session.readonly = true;
@@ -591,7 +591,7 @@ fn a_copy_made_while_it_is_written_to_is_the_same() {
     replica.now = primary.now;
     assert!(
         replica.engine.journal().bytes().is_empty(),
-        "a replica notes nothing of its own"
+        "a replica journals nothing"
     );
     let (expected, found) = (contents(&mut primary), contents(&mut replica));
     assert!(expected.len() > 2000);

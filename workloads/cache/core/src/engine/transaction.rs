@@ -1,4 +1,4 @@
-//! MULTI, EXEC and WATCH: requests that are run together, or not at all if what was watched has changed.
+//! Transactions: MULTI, EXEC, DISCARD and WATCH.
 
 use quorate_resp::{Args, Reply, Request};
 
@@ -8,7 +8,7 @@ use crate::Session;
 use crate::command::{self, Command, Flags, Refusal, Stop};
 use crate::session::{Transaction, Weighed};
 
-/// A key that a client watches, as it was then.
+/// A watched key with its version at the time of WATCH.
 #[derive(Clone, Debug)]
 pub(crate) struct Watch {
     database: u8,
@@ -19,7 +19,7 @@ pub(crate) struct Watch {
 impl Space {
     fn watch(&mut self, database: u8, name: &[u8]) -> Watch {
         let key = self.key(database, name);
-        // What has expired goes now, so that its going is not taken for a change.
+        // Delete an already expired key now, so that its deletion does not count as a change.
         self.look(&key);
         Watch {
             database,
@@ -28,7 +28,7 @@ impl Space {
         }
     }
 
-    /// Whether a key is still what it was. That it expired since is a change.
+    /// Whether a watched key is unchanged. Expiry counts as a change.
     fn is_same(&mut self, watch: &Watch) -> bool {
         let key = self.key(watch.database, &watch.key);
         self.look(&key);
@@ -37,7 +37,7 @@ impl Space {
 }
 
 impl Engine {
-    /// Keeps a request for EXEC.
+    /// Queues a request for EXEC.
     pub(super) fn queue(
         &mut self,
         command: &Command,
@@ -160,7 +160,7 @@ pub(crate) fn exec(
                 engine.space.statistics.errors += 1;
                 Reply::new(out, session.version).error(refusal);
             }
-            // What runs together waits for nobody.
+            // WAIT does not block inside a transaction.
             Err(Stop::Wait(_)) => {
                 Reply::new(out, session.version).integer(session.replicas as i64);
             }

@@ -1,23 +1,23 @@
-//! How entries are used, as the eviction sees it and OBJECT tells it.
+//! Access tracking for the eviction policy, `OBJECT FREQ` and `OBJECT IDLETIME`.
 
 use super::Space;
 use crate::Millis;
 use crate::memory::Place;
 
 impl Space {
-    /// An entry is read, or written again.
+    /// Records a read or an overwrite.
     #[inline]
     pub(super) fn touch(&mut self, place: Place) {
         self.policy.touch(&mut self.pages, place);
         self.pages.used(place, self.now);
     }
 
-    /// How often an entry was used of late, if the eviction goes by that.
+    /// An entry's recent access frequency, if the policy tracks it.
     pub fn uses(&self, place: Place) -> Option<usize> {
         self.policy.uses(&self.pages, place)
     }
 
-    /// For how long an entry was not used, at least.
+    /// A lower bound on the time since an entry's last access.
     pub fn idle(&mut self, place: Place) -> Millis {
         self.pages.idle(place, self.now)
     }

@@ -1,13 +1,13 @@
-//! What WATCH sees: whether a key changed since.
+//! Key version counters for WATCH.
 
-/// Keys share a counter by chance. A transaction that watches one fails, very rarely, because of another.
+/// Keys are hashed onto this many counters. A collision makes a transaction fail spuriously, which is very rare.
 const COUNTERS: usize = 1 << 16;
 
-/// Counts the changes of keys, from the first WATCH on.
+/// The change counters. They are allocated by the first WATCH.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Versions(Vec<u32>);
 
-/// A key as it was when it was watched.
+/// A key's version at the time of WATCH.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Version {
     counter: usize,
@@ -15,7 +15,7 @@ pub(crate) struct Version {
 }
 
 impl Versions {
-    /// What a key is now.
+    /// The current version of a key.
     pub fn watch(&mut self, identity: u64) -> Version {
         self.0.resize(COUNTERS, 0);
         let counter = Self::counter(identity);
@@ -25,12 +25,12 @@ impl Versions {
         }
     }
 
-    /// Whether a key is still what it was.
+    /// Whether a version is still current.
     pub fn is_same(&self, version: Version) -> bool {
         self.0.get(version.counter) == Some(&version.count)
     }
 
-    /// A key changed.
+    /// Records a change of a key.
     #[inline]
     pub fn changed(&mut self, identity: u64) {
         if let Some(count) = self.0.get_mut(Self::counter(identity)) {

@@ -6,7 +6,7 @@ use super::table::position;
 use crate::memory::Place;
 use crate::slot::SLOTS;
 
-/// Where a walk stands. Zero is the beginning.
+/// The position of a scan. Zero is the beginning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cursor {
     pub slot: u16,
@@ -20,12 +20,12 @@ impl Cursor {
         Self { slot, from: 0 }
     }
 
-    /// As clients carry it.
+    /// The cursor as clients see it.
     pub fn number(self) -> u64 {
         u64::from(self.slot) << 32 | u64::from(self.from)
     }
 
-    /// What a client brought back. What was never given leads to the end.
+    /// Parses a client's cursor. An out-of-range slot ends the scan.
     pub fn from_number(number: u64) -> Self {
         Self {
             slot: u16::try_from(number >> 32).unwrap_or(SLOTS),
@@ -58,7 +58,7 @@ impl Space {
         let mut taken = 0;
         let last = places.windows(2).position(|pair| {
             taken += self.bytes(pair[0]);
-            // A cursor cannot stand between two of one hash.
+            // A cursor cannot point between two entries with the same position.
             taken >= bytes && hash(&pair[0]) < hash(&pair[1])
         });
         let Some(last) = last else {
@@ -69,7 +69,7 @@ impl Space {
         (places, Some(Cursor { from, ..cursor }))
     }
 
-    /// The places from the cursor on, at least `wanted` of them unless that is the end, and where to go on.
+    /// At least `wanted` entries from the cursor on, unless the scan ends first, and the next cursor.
     pub fn walk(
         &self,
         database: u8,
@@ -87,7 +87,7 @@ impl Space {
         (places, None)
     }
 
-    /// Any key, if there is one.
+    /// A random entry, if there is any.
     pub fn any(&self, database: u8, random: &mut fastrand::Rng) -> Option<Place> {
         if self.len(database) == 0 {
             return None;

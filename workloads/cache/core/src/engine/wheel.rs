@@ -1,22 +1,22 @@
-//! When entries expire: a wheel of wheels, so that those that are due are found without looking at the others.
+//! A hierarchical timing wheel for active expiry. It finds the due entries without visiting the others.
 
 use crate::Millis;
 use crate::memory::{Chain, List, Pages, Place};
 
-/// A tick lasts 2^7 ms. An entry is hidden when it has expired; its memory is free after a tick at most.
+/// A tick lasts 2^7 ms. An expired entry is hidden immediately, and freed within one tick.
 const TICK: u32 = 7;
-/// Each wheel has 2^6 buckets, and one bucket of the next wheel lasts a turn of it.
+/// Each level has 2^6 buckets. One bucket spans a full rotation of the level below.
 const BITS: u32 = 6;
 const BUCKETS: usize = 1 << BITS;
-/// The last wheel's turn takes more than four years.
+/// The number of levels. A rotation of the top level takes more than four years.
 const WHEELS: usize = 5;
 
 #[derive(Debug)]
 pub(super) struct Wheel {
     buckets: Vec<List>,
-    /// The tick whose entries are being taken.
+    /// The tick being processed.
     tick: u64,
-    /// How many entries each wheel has.
+    /// The number of entries per level.
     lengths: [usize; WHEELS],
 }
 
@@ -29,18 +29,18 @@ impl Wheel {
         }
     }
 
-    /// Whether nothing is to expire.
+    /// Whether no entry is scheduled.
     pub fn is_empty(&self) -> bool {
         self.lengths == [0; WHEELS]
     }
 
-    /// Where an entry goes that expires then: into the smallest wheel that reaches so far.
+    /// The bucket for an expiry time, in the lowest level that reaches it.
     fn bucket(&self, at: Millis) -> usize {
         let due = ((at >> TICK) + 1).max(self.tick);
         let differs = due ^ self.tick;
         let wheel = (u64::BITS - differs.leading_zeros()).saturating_sub(1) / BITS;
         if wheel as usize >= WHEELS {
-            // Beyond the last turn: it is looked at again when the hand has come round.
+            // Beyond the top level's range: reconsider the entry after a full rotation.
             let last = WHEELS as u32 - 1;
             let before = (self.tick >> (BITS * last)).wrapping_sub(1) as usize;
             return last as usize * BUCKETS + before % BUCKETS;
@@ -64,14 +64,13 @@ impl Wheel {
         self.lengths[bucket / BUCKETS] -= 1;
     }
 
-    /// An entry lies elsewhere now, with its links and its bucket.
+    /// Relinks an entry that was moved together with its links and bucket number.
     pub fn moved(&mut self, pages: &mut Pages, to: Place) {
         let bucket = pages.bucket(to);
         self.buckets[usize::from(bucket)].moved(pages, to);
     }
 
-    /// Takes out an entry that has expired by `now`. Each look costs one of `steps`: when they are used up there may be
-    /// more to do.
+    /// Removes an entry that has expired by `now`. Each visit uses one of `steps`. When they run out, more may be due.
     pub fn pop(&mut self, pages: &mut Pages, now: Millis, steps: &mut usize) -> Option<Place> {
         let end = now >> TICK;
         while self.tick <= end && *steps > 0 {
@@ -88,7 +87,7 @@ impl Wheel {
                 self.remove(pages, place);
                 return Some(place);
             }
-            // Nothing can be due before the smallest wheel that has entries moves on.
+            // Nothing is due before the lowest non-empty level advances.
             let empty = self
                 .lengths
                 .iter()
@@ -101,12 +100,12 @@ impl Wheel {
         None
     }
 
-    /// Whether everything that has expired by `now` is out.
+    /// Whether all entries that expired by `now` have been removed.
     pub fn is_done(&self, now: Millis) -> bool {
         self.tick > now >> TICK
     }
 
-    /// Where larger wheels begin a bucket, its entries go to smaller ones. False if there are more of them than steps.
+    /// Moves the entries of buckets that start at this tick to lower levels. Returns false if the steps run out.
     fn spread(&mut self, pages: &mut Pages, steps: &mut usize) -> bool {
         for wheel in (1..WHEELS).rev() {
             let shift = BITS * wheel as u32;

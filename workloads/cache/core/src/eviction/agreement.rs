@@ -1,4 +1,4 @@
-//! Each policy hits as often as libCacheSim's does on the same sequence (testdata/hit-ratios.py).
+//! Compares each policy's hit ratio with libCacheSim's on the same trace (testdata/hit-ratios.py).
 
 use std::collections::HashMap;
 
@@ -42,7 +42,7 @@ fn sequence(name: &str, size: u64) -> Vec<u64> {
     (0..REQUESTS).map(&mut key).collect()
 }
 
-/// A cache of so many equal entries.
+/// A cache of `size` equally sized entries.
 struct Cache {
     pages: Pages,
     policy: Box<dyn Policy>,
@@ -119,10 +119,10 @@ fn policies_hit_as_often_as_in_libcachesim() {
         let (ours, theirs) = (percent(hits as f64), percent(expected.parse().unwrap()));
         println!("{name:8} {size:>5} {policy:8} {ours:>6.2}% {theirs:>10.2}%");
         let (worse, better) = match policy {
-            // Theirs does not age: it keeps for ever what was popular once, which is what ours is to avoid.
+            // libCacheSim's LFU has no aging, so it keeps formerly popular keys forever. Ours ages them out.
             "lfu" => (1.0, 100.0),
-            // Ours remembers who was among the last so many to go; theirs fills up the places of those who came back, and so
-            // remembers some for longer. In a loop that is just too long ours hits more.
+            // Our ghost queue covers the last N evictions. libCacheSim's reuses the places of keys that returned, so it
+            // remembers some for longer. Ours has more hits in a loop that is slightly too long.
             "s3fifo" => (0.2, 1.0),
             _ => (0.2, 0.2),
         };

@@ -1,5 +1,5 @@
-//! ARC (Megiddo and Modha, FAST 2003): what was used once, what was used again, and of each what went lately. Who comes back
-//! tells which of the two should have been larger.
+//! ARC (Megiddo and Modha, FAST 2003): a recency list and a frequency list, each with a ghost list of its recent evictions. A
+//! ghost hit shows which list should have been larger.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use hashbrown::HashTable;
 use super::Policy;
 use crate::memory::{Chain, List, Pages, Place, Standing};
 
-/// Entries that were used once, and those that were used again.
+/// The lists of entries used once (T1 in the paper) and more than once (T2).
 const ONCE: usize = 0;
 const AGAIN: usize = 1;
 
@@ -16,9 +16,9 @@ const AGAIN: usize = 1;
 pub(super) struct Arc {
     used: [List; 2],
     gone: [Shadow; 2],
-    /// How many of those that were used once it wants to keep.
+    /// The target length of the recency list (p in the paper).
     wanted: usize,
-    /// Of which shadow the entry that is expected is.
+    /// The ghost list that had the key which is about to be inserted.
     returns: Option<usize>,
 }
 
@@ -93,7 +93,7 @@ impl Policy for Arc {
         let place = self.used[queue].last()?;
         self.used[queue].remove(pages, place);
         self.gone[queue].insert(hash(pages, place));
-        // Those used once and their shadows are as many as there is room for, all together twice as many.
+        // T1 and its ghost list together hold at most the capacity. All four lists hold at most twice that.
         self.gone[ONCE].shrink(room - self.used[ONCE].len().min(room));
         self.gone[AGAIN].shrink(room.saturating_sub(self.gone[ONCE].len()));
         Some(place)
@@ -109,16 +109,16 @@ impl Policy for Arc {
     }
 }
 
-/// Tables of a shadow: each is small, so that none takes long to grow.
+/// A ghost list's index is split into this many tables, so that no single rehash takes long.
 const TABLES: usize = 64;
 
-/// What went, in the order in which it did.
+/// The hashes of evicted keys, in eviction order.
 #[derive(Debug)]
 struct Shadow {
     order: VecDeque<u32>,
-    /// The number of the first in the order, counted from the first ever.
+    /// The sequence number of the front of `order`.
     first: u32,
-    /// Where each stands in the order, by its hash.
+    /// Sequence numbers by hash.
     numbers: Vec<HashTable<u32>>,
     length: usize,
 }
@@ -188,13 +188,13 @@ impl Shadow {
         }
     }
 
-    /// Forgets the oldest until there are so many.
+    /// Drops the oldest hashes until `length` remain.
     fn shrink(&mut self, length: usize) {
         while self.length > length {
             let Some(short) = self.order.front().copied() else {
                 return;
             };
-            // It may have been removed before, or have come again later: then this one does not count.
+            // The front is stale if its hash was removed or inserted again later.
             let oldest = self.first;
             if let Ok(found) =
                 self.numbers[Self::table(short)].find_entry(long(short), |number| *number == oldest)

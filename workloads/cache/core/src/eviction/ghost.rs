@@ -1,30 +1,29 @@
-//! What went lately: hashes of keys, without the keys.
+//! S3-FIFO's ghost queue: fingerprints of recently evicted keys, in a set-associative table.
 
-/// Slots of a bucket: a hash can only be in the slots of its own.
+/// The associativity: slots per bucket.
 const WAYS: usize = 8;
 
-/// Remembers about as many hashes as it was made for, in 5 bytes each. It is made at once and never grows, so
-/// that no request waits for it.
+/// Remembers about `capacity` hashes in 5 bytes each. It is never rehashed, so no request waits for that.
 #[derive(Debug, Default)]
 pub(super) struct Ghost {
-    /// 16 bits of a hash (never 0) and 16 of when it came.
+    /// A 16-bit fingerprint (never 0) and a 16-bit insertion tick.
     slots: Vec<u32>,
     capacity: usize,
-    /// How many came.
+    /// The number of insertions.
     clock: u64,
 }
 
 impl Ghost {
-    /// Makes room for so many, and forgets all if it has to be made anew.
+    /// Adapts the table to a capacity. A reallocation forgets all hashes.
     pub fn fit(&mut self, capacity: usize) {
         if capacity > self.capacity || capacity < self.capacity / 4 {
-            // Some more, since more entries fit when smaller ones come; and some, lest many buckets are full.
+            // Headroom for when entries get smaller, and spare slots so that few buckets overflow.
             self.capacity = capacity + capacity / 8;
             self.slots = vec![0; (self.capacity * 5 / 4).next_multiple_of(WAYS)];
         }
     }
 
-    /// One tick is so many that came: 16 bits of ticks outlast what is remembered.
+    /// The current tick. It is scaled so that 16 bits outlast the capacity.
     fn now(&self) -> u16 {
         (self.clock / (self.capacity as u64 / 16384 + 1)) as u16
     }
@@ -40,7 +39,7 @@ impl Ghost {
         )
     }
 
-    /// Remembers a hash, for as long as `capacity` others come.
+    /// Remembers a hash for the next `capacity` insertions.
     pub fn insert(&mut self, hash: u64) {
         let now = self.now();
         self.clock += 1;
@@ -54,7 +53,7 @@ impl Ghost {
         }
     }
 
-    /// Whether a hash was among the last `within` that came; it is forgotten then.
+    /// Removes a hash. Returns whether it was among the last `within` insertions.
     pub fn remove(&mut self, hash: u64, within: usize) -> bool {
         let now = self.now();
         let ticks = within / (self.capacity / 16384 + 1);

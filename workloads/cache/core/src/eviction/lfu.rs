@@ -1,24 +1,24 @@
-//! What was used least often goes, and among equals what came to its level first.
+//! LFU with aging: evicts the least frequently used entry, and among equals the one that reached its level first.
 //!
-//! An entry rises one level with each use. The level at which new entries begin rises slowly, so that what was popular long
-//! ago is overtaken; without that a cache would keep yesterday's favourites for ever.
+//! An entry rises one level per access. The initial level of new entries rises slowly, so that they overtake entries that were
+//! popular long ago. Without aging those would stay forever.
 
 use super::Policy;
 use crate::memory::{Chain, List, Pages, Place, Standing};
 
-/// Levels that are told apart. They are reused in a ring: the lowest one is that of the next to go.
+/// The number of frequency levels. They form a ring that starts at `lowest`.
 const LEVELS: usize = 64;
-/// New entries begin a level higher after as many of them as there are entries, so many times.
+/// The initial level rises by one after `AGING_FACTOR * entries` insertions.
 const PATIENCE: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct Lfu {
     levels: Vec<List>,
-    /// The lowest level that may hold entries. It and `first` are not reduced to the ring.
+    /// The lowest level that may hold entries. It and `initial` are absolute, not modulo `LEVELS`.
     lowest: usize,
-    /// Where new entries begin.
+    /// The level of new entries.
     first: usize,
-    /// How many came since that level rose.
+    /// The insertions since `initial` last rose.
     came: usize,
     entries: usize,
 }
@@ -40,7 +40,7 @@ impl Lfu {
         self.levels[level % LEVELS].push(pages, place);
     }
 
-    /// The level of an entry, not reduced to the ring.
+    /// The absolute level of an entry.
     fn level(&self, pages: &Pages, place: Place) -> usize {
         let count = usize::from(pages.standing(place).count);
         self.lowest + (count + LEVELS - self.lowest % LEVELS) % LEVELS
@@ -50,7 +50,7 @@ impl Lfu {
         self.came += 1;
         if self.came >= PATIENCE * self.entries {
             self.came = 0;
-            // The ring has to hold it, and a level above it.
+            // The ring must have room for this level and one above it.
             self.first = (self.first + 1).min(self.lowest + LEVELS - 2);
         }
     }
@@ -82,7 +82,7 @@ impl Policy for Lfu {
         if self.entries == 0 {
             return None;
         }
-        // Nothing begins below the first level, but the ring must not turn past it.
+        // Skip empty levels, but not past the initial one, where new entries are inserted.
         while self.levels[self.lowest % LEVELS].is_empty() && self.lowest < self.first {
             self.lowest += 1;
         }

@@ -1,4 +1,4 @@
-//! What was used longest ago goes.
+//! LRU: evicts the least recently used entry.
 
 use super::Policy;
 use crate::memory::{Chain, List, Pages, Place};

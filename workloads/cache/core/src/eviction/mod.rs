@@ -1,4 +1,4 @@
-//! Who goes when there is no room.
+//! Eviction policies.
 
 #[cfg(test)]
 mod agreement;
@@ -14,24 +14,24 @@ use std::str::FromStr;
 
 use crate::memory::{Pages, Place};
 
-/// A way of choosing who goes.
+/// The eviction policy (`maxmemory-policy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Eviction {
-    /// S3-FIFO: what is asked for once goes soon, what is asked for again stays. Never far from the best.
+    /// S3-FIFO: evicts one-hit keys quickly and keeps reused ones. Close to the best policy on most workloads.
     #[default]
     S3Fifo,
-    /// What was used longest ago.
+    /// Least recently used.
     Lru,
-    /// What was used least often, where long ago counts less.
+    /// Least frequently used, with aging.
     Lfu,
-    /// ARC: by use and by frequency, in shares that it learns.
+    /// ARC: balances recency and frequency adaptively.
     Arc,
-    /// SIEVE: what was not used since the last look.
+    /// SIEVE: evicts an entry that was not accessed since the hand last passed it.
     Sieve,
 }
 
 impl Eviction {
-    /// All of them, with their names.
+    /// All policies with their names.
     pub const ALL: [(Self, &'static str); 5] = [
         (Self::S3Fifo, "s3fifo"),
         (Self::Lru, "lru"),
@@ -69,31 +69,31 @@ impl FromStr for Eviction {
     }
 }
 
-/// Keeps all entries in rows of its own ([`crate::memory::List`]), and an entry's standing in the entry.
+/// An eviction policy. It links all entries into its own [`crate::memory::List`]s, and stores its metadata in the entries.
 pub(crate) trait Policy: fmt::Debug + Send {
-    /// An entry with this hash is about to come: room may have to be made for it first.
+    /// Announces a new key, before any eviction that makes room for it.
     fn expect(&mut self, _hash: u64) {}
 
-    /// An entry is new; its key has this hash.
+    /// Adds a new entry whose key has this hash.
     fn insert(&mut self, pages: &mut Pages, place: Place, hash: u64);
 
-    /// An entry was read, or written again.
+    /// Records a read or an overwrite.
     fn touch(&mut self, pages: &mut Pages, place: Place);
 
-    /// An entry goes for another reason.
+    /// Removes an entry that is deleted or has expired.
     fn remove(&mut self, pages: &mut Pages, place: Place);
 
-    /// Chooses the next to go, which is in no row then. `hash` gives the hash of an entry's key.
+    /// Chooses a victim and unlinks it. `hash` returns the hash of an entry's key.
     fn evict(&mut self, pages: &mut Pages, hash: &dyn Fn(&Pages, Place) -> u64) -> Option<Place>;
 
-    /// An entry lies elsewhere now, perhaps in more room or less, with its links and its standing.
+    /// Relinks an entry that was moved with its links and metadata. The chunk size may have changed.
     fn moved(&mut self, pages: &mut Pages, from: Place, to: Place);
 
-    /// How often an entry was used of late, if it goes by that.
+    /// An entry's recent access frequency, if the policy tracks it.
     fn uses(&self, _pages: &Pages, _place: Place) -> Option<usize> {
         None
     }
 
-    /// What it holds in memory besides the entries.
+    /// The policy's memory outside the entries.
     fn size(&self) -> usize;
 }

@@ -1,17 +1,17 @@
-//! S3-FIFO (Yang et al., SOSP 2023): three queues, no order by use.
+//! S3-FIFO (Yang et al., SOSP 2023): a small, a main and a ghost queue, with no reordering on access.
 //!
-//! New entries stand in a small queue, a tenth of all. Who was read twice by its end goes on to the main queue, the others
-//! leave; their hashes are remembered for a while, and who comes back goes to the main queue at once. Who was read in the
-//! main queue goes round again. A read therefore only counts, up to 3, in the entry that it reads anyway.
+//! New entries enter the small queue, a tenth of the cache. At its tail, an entry with two reads moves to the main queue. The
+//! others are evicted into the ghost queue, and a ghost hit is inserted directly into the main queue. An entry of the main queue
+//! that was read is reinserted. So a read only increments a counter, up to 3, in the entry that it touches anyway.
 
 use super::{Policy, ghost::Ghost};
 use crate::memory::{Chain, List, Pages, Place, Standing};
 
 const SMALL: u8 = 0;
 const MAIN: u8 = 1;
-/// Reads that are counted.
+/// The cap of the access counter.
 const MOST: u8 = 3;
-/// Reads that lead from the small queue to the main one.
+/// The reads needed to move from the small queue to the main queue.
 const ENOUGH: u8 = 2;
 
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub(super) struct S3Fifo {
     /// The bytes of each queue's entries.
     weights: [usize; 2],
     ghost: Ghost,
-    /// Whether the entry that is expected was here lately.
+    /// Whether the key that is about to be inserted was in the ghost queue.
     returns: bool,
 }
 
@@ -40,7 +40,7 @@ impl S3Fifo {
         self.weights[usize::from(queue)] += pages.size(place);
     }
 
-    /// What is remembered: nine tenths of what there is.
+    /// The ghost queue's length: nine tenths of the number of entries.
     fn memory(&self) -> usize {
         let entries = self.queues[0].len() + self.queues[1].len();
         entries - entries / 10
@@ -86,7 +86,7 @@ impl Policy for S3Fifo {
     }
 
     fn insert(&mut self, pages: &mut Pages, place: Place, _: u64) {
-        // Before anybody had to go, the small queue takes no more than its share.
+        // Before the first eviction, entries beyond the small queue's share go to the main queue.
         let is_filling = self.ghost.size() == 0 && self.weights[usize::from(SMALL)] > self.tenth();
         let queue = if std::mem::take(&mut self.returns) || is_filling {
             MAIN

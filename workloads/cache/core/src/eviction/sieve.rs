@@ -1,5 +1,5 @@
-//! SIEVE (Zhang et al., NSDI 2024): one queue and a hand that goes from the oldest to the newest, and round again. Whom it
-//! finds used since its last visit it spares, the next one goes.
+//! SIEVE (Zhang et al., NSDI 2024): one queue, and a hand that cycles from the oldest entry to the newest. It clears the visited
+//! bit of each entry that it passes, and evicts the first entry without one.
 
 use super::Policy;
 use crate::memory::{Chain, List, Pages, Place, Standing};
@@ -7,7 +7,7 @@ use crate::memory::{Chain, List, Pages, Place, Standing};
 #[derive(Debug)]
 pub(super) struct Sieve {
     queue: List,
-    /// Where the hand stands; at the oldest if it is nowhere.
+    /// The hand's position; `None` means the oldest entry.
     hand: Option<Place>,
 }
 

@@ -1,4 +1,4 @@
-//! How an entry lies in its chunk: 16 bytes of its own, 16 more if it may expire, key, value.
+//! The memory layout of an entry: a 16-byte header, 16 more bytes if it can expire, the key and the value.
 
 use super::pages::LARGEST;
 use super::{Pages, Place};
@@ -11,19 +11,19 @@ const STANDING: usize = 9;
 const KEY_LENGTH: usize = 10;
 const VALUE_LENGTH: usize = 12;
 const HEADER: usize = 16;
-/// When it expires, in 48 bits, and in 16 which bucket of the wheel it is in.
+/// 48 bits of expiry time and 16 bits of timing wheel bucket.
 const EXPIRY: usize = 16;
 const WHEEL_NEXT: usize = 24;
 const WHEEL_PREVIOUS: usize = 28;
 const HEADER_WITH_EXPIRY: usize = 32;
 
-/// With this bit the word of the value's length also tells when the entry was used last: what lies in a chunk is short enough
-/// for that. Of what has a page to itself the page tells it.
+/// With this bit, the value length field also holds the last access time. Values in shared pages are short enough for that.
+/// An entry with a dedicated page keeps the time in the page.
 const TIMED: u32 = 1 << 31;
-/// The bits of such a length.
+/// The width of the length in that case.
 const SHORT: u32 = 14;
 const _: () = assert!(LARGEST - HEADER < 1 << SHORT);
-/// Uses are told apart by steps of 16 s, for 24 days.
+/// The access clock has a resolution of 16 s and wraps after 24 days.
 const STEP: u32 = 14;
 const STEPS: u32 = (1 << 17) - 1;
 
@@ -32,7 +32,7 @@ const MAY_EXPIRE: u8 = 0x40;
 const KIND: u8 = 0x30;
 const DATABASE: u8 = 0x0f;
 
-/// What a value is.
+/// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// Any bytes.
@@ -42,7 +42,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// As `TYPE` tells it.
+    /// The name that `TYPE` returns.
     pub fn name(self) -> &'static str {
         match self {
             Self::String => "string",
@@ -64,7 +64,7 @@ impl Kind {
     }
 }
 
-/// What decides how large an entry is, and how it is to be read.
+/// The header fields that determine an entry's size and interpretation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout {
     pub kind: Kind,
@@ -75,9 +75,9 @@ pub(crate) struct Layout {
 }
 
 impl Layout {
-    /// The longest key.
+    /// The maximum key length.
     pub const KEY: usize = u16::MAX as usize;
-    /// The last millisecond at which something can expire; what is later expires then.
+    /// The latest representable expiry. Later ones are clamped to it.
     const LAST: Millis = (1 << 48) - 1;
 
     fn header(&self) -> usize {
@@ -87,12 +87,12 @@ impl Layout {
         }
     }
 
-    /// The bytes of such an entry.
+    /// The entry's total size.
     pub fn size(&self) -> usize {
         self.header() + self.key + self.value
     }
 
-    /// Writes the head and the key; where the value goes. What the eviction keeps in the chunk stays.
+    /// Writes the header and key, and returns the space for the value. The eviction links and metadata are preserved.
     pub fn write<'a>(&self, chunk: &'a mut [u8], key: &[u8]) -> &'a mut [u8] {
         let may_expire = if self.expires.is_some() {
             MAY_EXPIRE
@@ -112,17 +112,17 @@ impl Layout {
     }
 }
 
-/// Whether there is an entry in a chunk that was taken once.
+/// Whether a previously allocated chunk holds an entry.
 pub(super) fn is_live(chunk: &[u8]) -> bool {
     chunk[FLAGS] & LIVE != 0
 }
 
-/// Marks a chunk as given back.
+/// Marks a chunk as free.
 pub(super) fn clear(chunk: &mut [u8]) {
     chunk[FLAGS] = 0;
 }
 
-/// An entry where it lies.
+/// A view of an entry in its chunk.
 #[derive(Clone, Copy)]
 pub(crate) struct Entry<'a>(&'a [u8]);
 
@@ -174,13 +174,13 @@ impl<'a> Entry<'a> {
         }
     }
 
-    /// Whether it may no longer be seen.
+    /// Whether the entry's expiry has passed.
     #[inline]
     pub fn is_expired(self, now: Millis) -> bool {
         self.expires().is_some_and(|at| at <= now)
     }
 
-    /// Its bytes, head and all.
+    /// The total size, including the header.
     pub fn size(self) -> usize {
         self.start() + self.key_length() + self.value().len()
     }
@@ -200,7 +200,7 @@ fn word(chunk: &[u8], at: usize) -> u32 {
     u32::from_le_bytes([chunk[at], chunk[at + 1], chunk[at + 2], chunk[at + 3]])
 }
 
-/// The length in a word of a value's length.
+/// Extracts the length from the value length field.
 fn length(word: u32) -> usize {
     let bits = if word & TIMED == 0 {
         u32::MAX
@@ -218,12 +218,12 @@ fn long(chunk: &[u8], at: usize) -> u64 {
     u64::from(word(chunk, at + 4)) << 32 | u64::from(word(chunk, at))
 }
 
-/// The two chains that an entry is in.
+/// The two intrusive lists that an entry can be in.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Chain {
-    /// Its queue of the eviction.
+    /// Its eviction queue.
     Queue,
-    /// Its bucket of the wheel.
+    /// Its timing wheel bucket.
     Wheel,
 }
 
@@ -243,7 +243,7 @@ impl Chain {
     }
 }
 
-/// An entry's standing with the eviction: its queue (2 bits) and a number that the policy keeps (6 bits).
+/// An entry's eviction metadata: its queue (2 bits) and a policy-specific counter (6 bits).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Standing {
     pub queue: u8,
@@ -256,21 +256,21 @@ impl Pages {
         Entry(self.chunk(place))
     }
 
-    /// Its value, to be changed where it lies.
+    /// The value, for modification in place.
     pub fn value_mut(&mut self, place: Place) -> &mut [u8] {
         let entry = self.entry(place);
         let (start, length) = (entry.start() + entry.key_length(), entry.value().len());
         &mut self.chunk_mut(place)[start..][..length]
     }
 
-    /// Another length of its value. The chunk must have room for it; what is new holds anything.
+    /// Sets the value's length. The chunk must be large enough. Added bytes have arbitrary contents.
     pub fn set_value_length(&mut self, place: Place, new: usize) {
         let word = word(self.chunk(place), VALUE_LENGTH);
         let word = word - length(word) as u32 + new as u32;
         self.chunk_mut(place)[VALUE_LENGTH..][..4].copy_from_slice(&word.to_le_bytes());
     }
 
-    /// Notes that an entry is used.
+    /// Records the access time.
     #[inline]
     pub fn used(&mut self, place: Place, now: Millis) {
         let now = step(now);
@@ -285,20 +285,20 @@ impl Pages {
         }
     }
 
-    /// For how long an entry was not used, at least.
+    /// A lower bound on the time since the last access.
     pub fn idle(&mut self, place: Place, now: Millis) -> Millis {
         let used = match self.used_alone(place) {
             Some(used) => *used,
             None => word(self.chunk(place), VALUE_LENGTH) >> SHORT & STEPS,
         };
         match step(now).wrapping_sub(used) & STEPS {
-            // The clock may have been put back a little.
+            // The clock may have been set back slightly.
             0 | STEPS => 0,
             steps => (u64::from(steps - 1) << STEP) + now % (1 << STEP),
         }
     }
 
-    /// Another end of its life, where it has room for one.
+    /// Sets the expiry in place. Returns false if the header has no room for one.
     pub fn set_expires(&mut self, place: Place, at: Option<Millis>) -> bool {
         let has_room = self.entry(place).may_expire();
         if has_room {
@@ -308,7 +308,7 @@ impl Pages {
         has_room || at.is_none()
     }
 
-    /// The wheel's bucket that it is in.
+    /// The entry's timing wheel bucket.
     pub fn bucket(&self, place: Place) -> u16 {
         word(self.chunk(place), EXPIRY) as u16
     }
@@ -317,7 +317,7 @@ impl Pages {
         self.chunk_mut(place)[EXPIRY..][..2].copy_from_slice(&bucket.to_le_bytes());
     }
 
-    /// Takes over what the eviction keeps in another chunk.
+    /// Copies the eviction links and metadata to another chunk.
     pub fn inherit(&mut self, from: Place, to: Place) {
         let mut kept = [0; HEADER];
         kept.copy_from_slice(&self.chunk(from)[..HEADER]);

@@ -1,29 +1,29 @@
-//! A hash in one value: a field's length, the field, its value's length, the value, and so on.
+//! The encoding of a hash as one value: a sequence of name length, name, value length and value.
 //!
-//! The lowest bit of a field's length says that it was deleted: in a large hash fields are only marked, and leave when half of
-//! it is such.
+//! The lowest bit of the name length is a tombstone. A large hash only marks deleted fields, and is compacted when they make up
+//! half of it.
 
 use std::ops::Range;
 
-/// One field of a hash, and where it lies in it.
+/// One field of a hash, with its byte ranges.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Field<'a> {
     pub name: &'a [u8],
     pub value: &'a [u8],
-    /// All of it.
+    /// The range of the whole field.
     pub all: Range<usize>,
-    /// Its value with the value's length.
+    /// The range of the value, including its length prefix.
     pub tail: Range<usize>,
 }
 
-/// The fields of a hash, one after the other.
+/// An iterator over the live fields of a hash.
 #[derive(Clone, Debug)]
 pub(crate) struct Fields<'a> {
     bytes: &'a [u8],
     at: usize,
 }
 
-/// The fields from a place on at which one begins.
+/// The fields from offset `at`, which must be the start of a field.
 pub(crate) fn fields_from(bytes: &[u8], at: usize) -> Fields<'_> {
     Fields { bytes, at }
 }
@@ -32,7 +32,7 @@ pub(crate) fn fields(bytes: &[u8]) -> Fields<'_> {
     fields_from(bytes, 0)
 }
 
-/// A field of a hash.
+/// Finds a field by linear search.
 pub(crate) fn find<'a>(bytes: &'a [u8], name: &[u8]) -> Option<Field<'a>> {
     fields(bytes).find(|field| field.name == name)
 }
@@ -89,19 +89,19 @@ fn write_number(out: &mut Vec<u8>, mut number: usize) {
     out.push(number as u8);
 }
 
-/// Writes a field's name behind what is there.
+/// Appends a field's name.
 pub(crate) fn write_name(out: &mut Vec<u8>, name: &[u8]) {
     write_number(out, name.len() << 1);
     out.extend_from_slice(name);
 }
 
-/// Writes a field's value behind its name.
+/// Appends a field's value.
 pub(crate) fn write_value(out: &mut Vec<u8>, value: &[u8]) {
     write_number(out, value.len());
     out.extend_from_slice(value);
 }
 
-/// The first byte of a field that is deleted, given what it was.
+/// A field's first byte with the tombstone bit set.
 pub(crate) fn deleted(first: u8) -> u8 {
     first | 1
 }

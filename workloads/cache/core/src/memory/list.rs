@@ -1,8 +1,8 @@
-//! Entries in a row, chained through the entries themselves.
+//! An intrusive doubly linked list of entries.
 
 use super::{Chain, Pages, Place};
 
-/// A row of entries. Each is in at most one row per [`Chain`]; its owner knows in which.
+/// A list of entries. An entry is in at most one list per [`Chain`], and the caller knows which.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct List {
     chain: Chain,
@@ -29,22 +29,22 @@ impl List {
         self.length == 0
     }
 
-    /// The one that came last.
+    /// The newest entry.
     pub fn first(&self) -> Option<Place> {
         self.first.some()
     }
 
-    /// The one that came before all others.
+    /// The oldest entry.
     pub fn last(&self) -> Option<Place> {
         self.last.some()
     }
 
-    /// The one that came after this one.
+    /// The next newer entry.
     pub fn newer(&self, pages: &Pages, place: Place) -> Option<Place> {
         pages.previous(self.chain, place).some()
     }
 
-    /// Puts an entry in front.
+    /// Inserts an entry at the front.
     pub fn push(&mut self, pages: &mut Pages, place: Place) {
         pages.set_previous(self.chain, place, Place::NONE);
         pages.set_next(self.chain, place, self.first);
@@ -56,7 +56,7 @@ impl List {
         self.length += 1;
     }
 
-    /// Takes an entry out, wherever it stands.
+    /// Unlinks an entry.
     pub fn remove(&mut self, pages: &mut Pages, place: Place) {
         let (previous, next) = (
             pages.previous(self.chain, place),
@@ -73,7 +73,7 @@ impl List {
         self.length -= 1;
     }
 
-    /// An entry lies elsewhere now, and took its links along: whoever led to it leads there.
+    /// Updates the neighbours of an entry that was moved together with its links.
     pub fn moved(&mut self, pages: &mut Pages, to: Place) {
         match pages.previous(self.chain, to).some() {
             Some(previous) => pages.set_next(self.chain, previous, to),

@@ -1,4 +1,4 @@
-//! Where entries lie: pages that belong to the cache alone, so that what it holds is what the process takes.
+//! Entry storage. The cache manages its own pages, so that its accounting matches the process's memory use.
 
 mod entry;
 pub(crate) mod fields;

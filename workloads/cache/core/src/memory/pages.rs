@@ -1,33 +1,33 @@
-//! Pages of 64 KiB, each cut into chunks of one size.
+//! A slab allocator: 64 KiB pages, each divided into chunks of one size class.
 //!
-//! A general allocator keeps the holes that small entries leave when larger ones follow: a cache would then take twice
-//! what it holds. Here a size whose holes add up to a page is moved together ([`Pages::vacate`]), and the page serves
-//! another size. What is too large for a chunk has a page to itself, of its own length.
+//! A general allocator keeps the holes that small entries leave when larger ones follow, which can double a cache's memory.
+//! Here a size class whose free chunks add up to a page is compacted ([`Pages::defragment`]), and the page is reused. An entry
+//! that is too large for a chunk gets a dedicated page of its own length.
 
 use std::collections::BTreeMap;
 
-/// Bytes of a page that is cut into chunks.
+/// The size of a shared page.
 pub(crate) const PAGE: usize = 64 * 1024;
-/// Chunks begin and end at multiples of it.
+/// The alignment of chunks, and the unit of offsets within a page.
 const GRAIN: usize = 16;
-/// So much of a page is used. The allocator puts a grain of its own before it: the last one would take a block of the system more.
+/// The used part of a page. The system allocator puts a header in front, so the last unit would touch one more OS page.
 const CUT: usize = PAGE - GRAIN;
-/// The largest chunk. Whatever is larger gets a page to itself.
+/// The largest chunk. Larger entries get a dedicated page.
 pub(super) const LARGEST: usize = CUT / 4 / GRAIN * GRAIN;
-/// What a large page is rounded up to.
+/// Dedicated pages are rounded up to a multiple of this.
 const BLOCK: usize = 4096;
-/// Memory that is kept for the next page instead of given back.
+/// The number of empty pages kept for reuse.
 const SPARE: usize = 8;
 
-/// Where an entry lies: the number of its page and the grain in it.
+/// The address of an entry: a page number and an offset in units of `ALIGN`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place(u32);
 
 impl Place {
-    /// Nowhere.
+    /// The null address.
     pub const NONE: Self = Self(u32::MAX);
     const GRAINS: u32 = (PAGE / GRAIN) as u32;
-    /// Pages that can be told apart; the last one is nowhere.
+    /// The number of addressable pages. The last page number is reserved for `NONE`.
     const PAGES: u32 = u32::MAX / Self::GRAINS;
 
     fn new(page: u32, offset: usize) -> Self {
@@ -46,7 +46,7 @@ impl Place {
         self == Self::NONE
     }
 
-    /// Itself, unless it is nowhere.
+    /// `None` for the null address.
     pub fn some(self) -> Option<Self> {
         (!self.is_none()).then_some(self)
     }
@@ -60,7 +60,7 @@ impl Place {
     }
 }
 
-/// The sizes of chunks, about an eighth apart, each as large as it can be with as many in a page.
+/// The chunk sizes, about an eighth apart. Each is the largest size that gives its number of chunks per page.
 const SIZES: ([u16; 64], usize) = {
     let mut sizes = [0; 64];
     let (mut count, mut size) = (0, 32);
@@ -75,10 +75,10 @@ const SIZES: ([u16; 64], usize) = {
 };
 const CLASSES: usize = SIZES.1;
 static CHUNK: [u16; 64] = SIZES.0;
-/// The class of what has a page to itself.
+/// The class of dedicated pages.
 const ALONE: u8 = u8::MAX;
 
-/// The class whose chunks are the smallest that hold so many grains.
+/// The smallest class that fits a size, by size in units of `ALIGN`.
 static CLASS_OF: [u8; LARGEST / GRAIN + 1] = {
     let mut classes = [0; LARGEST / GRAIN + 1];
     let (mut grains, mut class) = (0, 0);
@@ -105,21 +105,21 @@ struct Page {
     class: u8,
     /// Chunks in use.
     live: u16,
-    /// The last chunk that was given back, as a grain; each names the one before it. None is `u16::MAX`.
+    /// The head of the free list, as an offset in units. `u16::MAX` ends the list.
     free: u16,
-    /// The first grain that was never used.
+    /// The offset of the first chunk that was never used.
     fresh: u16,
-    /// Where it stands among the open ones of its class; `u32::MAX` if it is full.
+    /// The index in its class's `open` list; `u32::MAX` if the page is full.
     listed: u32,
-    /// When the entry was used that has it to itself.
+    /// The access time of a dedicated page's entry.
     used: u32,
 }
 
 #[derive(Clone, Debug, Default)]
 struct Class {
-    /// Pages that have room.
+    /// The pages with free chunks.
     open: Vec<u32>,
-    /// Chunks that they have room for.
+    /// The number of free chunks in them.
     free: usize,
 }
 
@@ -137,13 +137,13 @@ impl Class {
 #[derive(Debug)]
 pub(crate) struct Pages {
     pages: Vec<Page>,
-    /// Numbers that no page has at present.
+    /// Free page numbers.
     unused: Vec<u32>,
     spare: Vec<Box<[u8]>>,
     classes: Vec<Class>,
-    /// One bit per class that has a page's worth of holes.
+    /// One bit per class whose free chunks add up to a page.
     loose: u64,
-    /// How many pages of each length an entry has to itself.
+    /// The number of dedicated pages by length.
     alone: BTreeMap<usize, usize>,
     bytes: usize,
 }
@@ -161,29 +161,29 @@ impl Pages {
         }
     }
 
-    /// What all pages take.
+    /// The memory used by all pages.
     pub fn bytes(&self) -> usize {
         self.bytes + self.pages.capacity() * size_of::<Page>()
     }
 
-    /// The longest page that an entry has to itself; 0 if none has.
+    /// The length of the largest dedicated page; 0 if there is none.
     pub fn longest(&self) -> usize {
         self.alone.last_key_value().map_or(0, |(length, _)| *length)
     }
 
-    /// The chunk at a place, to its end.
+    /// The bytes from an address to the end of its page.
     #[inline]
     pub fn chunk(&self, place: Place) -> &[u8] {
         &self.pages[place.page()].bytes[place.offset()..]
     }
 
-    /// The same, to write to.
+    /// The mutable version of [`Self::chunk`].
     #[inline]
     pub fn chunk_mut(&mut self, place: Place) -> &mut [u8] {
         &mut self.pages[place.page()].bytes[place.offset()..]
     }
 
-    /// What the chunk at a place can hold.
+    /// The capacity of the chunk at an address.
     pub fn size(&self, place: Place) -> usize {
         let page = &self.pages[place.page()];
         match page.class {
@@ -192,24 +192,24 @@ impl Pages {
         }
     }
 
-    /// Where it is noted when an entry was used that has a page to itself.
+    /// The access time of an entry with a dedicated page.
     #[inline]
     pub(super) fn used_alone(&mut self, place: Place) -> Option<&mut u32> {
         let page = &mut self.pages[place.page()];
         (page.class == ALONE).then_some(&mut page.used)
     }
 
-    /// Whether so many bytes are as well kept in that chunk as in any other.
+    /// Whether this chunk is the right size for an entry of `bytes`.
     pub fn suits(&self, place: Place, bytes: usize) -> bool {
         let page = &self.pages[place.page()];
         match (page.class, class_of(bytes)) {
-            // What shrinks to less than half of its page gets a smaller one.
+            // An entry that shrinks below half of its page moves to a smaller one.
             (ALONE, ALONE) => (page.bytes.len() / 2..=page.bytes.len()).contains(&bytes),
             (class, wanted) => class == wanted,
         }
     }
 
-    /// A chunk for so many bytes, if all pages together then take no more than `limit`. Its bytes are anything.
+    /// Allocates a chunk, unless that would take all pages above `limit`. Its contents are arbitrary.
     pub fn take(&mut self, bytes: usize, limit: usize) -> Option<Place> {
         let class = class_of(bytes);
         let is_full = self.unused.is_empty() && self.pages.len() as u32 == Place::PAGES;
@@ -279,7 +279,7 @@ impl Pages {
         }
     }
 
-    /// A chunk of an open page of this class, of which there is one.
+    /// Allocates from an open page of this class. There must be one.
     fn chunk_of(&mut self, class: u8) -> Place {
         let size = Class::size(class);
         let state = &mut self.classes[usize::from(class)];
@@ -304,13 +304,13 @@ impl Pages {
         Place::new(number, usize::from(grain) * GRAIN)
     }
 
-    /// Notes whether a class has a page's worth of holes.
+    /// Updates the class's bit in `fragmented`.
     fn weigh(&mut self, class: u8) {
         let loose = self.classes[usize::from(class)].free >= Class::chunks(class);
         self.loose = self.loose & !(1 << class) | u64::from(loose) << class;
     }
 
-    /// Gives a chunk back.
+    /// Frees a chunk.
     pub fn give(&mut self, place: Place) {
         let number = place.page() as u32;
         let page = &mut self.pages[place.page()];
@@ -335,7 +335,7 @@ impl Pages {
         self.weigh(class);
     }
 
-    /// Gives the memory of an empty page back, or keeps it for the next one.
+    /// Frees an empty page, or keeps it as a spare.
     fn release(&mut self, number: u32) {
         let page = &mut self.pages[number as usize];
         let memory = std::mem::take(&mut page.bytes);
@@ -352,14 +352,14 @@ impl Pages {
         self.bytes -= memory.len();
     }
 
-    /// Gives back what was kept for the next page; whether there was any.
+    /// Frees the spare pages. Returns whether there were any.
     pub fn trim(&mut self) -> bool {
         self.bytes -= self.spare.len() * PAGE;
         !std::mem::take(&mut self.spare).is_empty()
     }
 
-    /// If the holes of a size add up to a page: copies what is left in the emptiest one elsewhere, and tells `moved` of
-    /// each chunk, from where to where, so that all that leads there is changed.
+    /// Empties the least used page of a fragmented class, and returns whether there was one. Calls `moved` with each entry's old
+    /// and new address, so that references can be updated.
     pub fn vacate(&mut self, mut moved: impl FnMut(&mut Self, Place, Place)) -> bool {
         if self.loose == 0 {
             return false;

@@ -1,5 +1,5 @@
-//! As many shards as there shall be, each with its share of the slots: what is too much in one goes to those that lack it,
-//! and nothing else moves. A shard that shall go gives everything, and goes when it is empty.
+//! Resharding: adds and removes shards, and starts slot migrations until each shard has an equal share. Only surplus slots
+//! move. A shard is removed after all its slots have migrated.
 
 use super::{Controller, Reign};
 use crate::cluster::Acknowledge;
@@ -21,8 +21,8 @@ impl Controller {
         if map.shards.len() > wanted && idle && last.is_some_and(|last| last.slots.is_empty()) {
             return commands.push(Command::Shrink { reign });
         }
-        // A primary that may acknowledge nothing by itself cannot take anything either, and then nobody could go on. Any other
-        // does not wait for replicas that no node is free for: they may be those that its gift sets free.
+        // With `acknowledge: replica`, a primary without a replica cannot acknowledge an import, so the migration would stall.
+        // Otherwise do not wait for replicas that have no free node: this migration may be what frees one.
         let least = match self.settings.acknowledge {
             Acknowledge::Primary => 1,
             Acknowledge::Replica => 2,
@@ -38,8 +38,8 @@ impl Controller {
     }
 }
 
-/// The next slots that shall go from one shard to another. A shard gives and takes once at a time, and takes only when all
-/// its members are in sync; of those that shall have replicas, so many at least.
+/// The next slot migration: source, target and slots. A shard is part of one migration at a time. It imports only when all
+/// its members are in sync, and at least `min_in_sync` of them if the layout has that many.
 fn gift(map: &Map, least: usize) -> Option<(u32, u32, Slots)> {
     let sizes: Vec<usize> = map.shards.iter().map(|place| place.slots.len()).collect();
     let (shares, each) = (map.shares(), map.layout.each());
@@ -88,7 +88,7 @@ mod tests {
         }
     }
 
-    /// Moves until nothing is to be moved; how many slots did.
+    /// Migrates until the shards are balanced. Returns the number of moved slots.
     fn settle(map: &mut Map, wanted: usize) -> usize {
         map.layout = layout(wanted, 0);
         let (mut moved, misplaced) = (0, map.misplaced());
@@ -137,7 +137,7 @@ mod tests {
             ..Map::default()
         };
         assert_eq!(gift(&map, 2), None, "its replica is not even known yet");
-        assert!(gift(&map, 1).is_some(), "it may set its replica free");
+        assert!(gift(&map, 1).is_some(), "the migration may free its replica");
         map.shards[1].members.insert("b".into());
         assert_eq!(gift(&map, 1), None);
         map.shards[1].in_sync.insert("b".into(), 1);

@@ -1,7 +1,7 @@
-//! Decides who is a primary. One runs beside each member of the group; the one beside the group's leader reigns.
+//! The controller: grants leases and decides failovers. One runs beside each Raft member; the leader's is the active one.
 //!
-//! It decides by nothing but the map, what nodes tell it, and its own clock; each decision is checked by the map again.
-//! At most one proposal is under way.
+//! It uses only the map, the nodes' requests and its own clock. The map validates each decision again when it is applied.
+//! At most one proposal is in flight.
 
 mod balance;
 mod placement;
@@ -22,81 +22,81 @@ use super::map::{Command, Id, Layout, Machine, Map, Member, Name, Role};
 use super::settings::Settings;
 use crate::planted::planted;
 
-/// After so many silences a node that shall hold nothing is forgotten.
+/// A node that the layout does not need is forgotten after this many replication timeouts without a heartbeat.
 const SILENCES: u32 = 4;
 
-/// What happens to a controller.
+/// An input to the controller.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Its deadline has come.
+    /// The deadline has passed.
     Tick,
-    /// The group's leader, as the member beside it knows.
+    /// The Raft leader, as the local member knows it.
     Leader(Option<Name>),
     /// The group's feature level, as the local member has applied it.
     Level(u32),
-    /// The map as the member beside it has it now.
+    /// The map, as the local member has applied it.
     Map(Arc<Map>),
-    /// A node asks something.
+    /// A request from a node.
     Ask {
-        /// Who.
+        /// The sender.
         from: Id,
-        /// What.
+        /// The request.
         ask: Ask,
     },
-    /// A linearizable read has ended.
+    /// A linearizable read has completed.
     Read {
-        /// Which.
+        /// The number from [`Effect::Read`].
         round: u64,
-        /// The map then; `None` if it failed.
+        /// The map that was read; `None` if the read failed.
         map: Option<Arc<Map>>,
     },
-    /// A proposal has ended.
+    /// A proposal has completed.
     Proposed {
-        /// Which.
+        /// The number from [`Effect::Propose`].
         ticket: u64,
-        /// How.
+        /// The result.
         outcome: Outcome,
     },
-    /// There shall be such shards. Whoever wants it says so until the map does.
+    /// Sets the desired layout. The caller repeats it until the map shows it.
     Want(Layout),
 }
 
-/// What became of a proposal.
+/// The result of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was applied, and this is the machine's answer.
+    /// Applied, with the state machine's response.
     Applied(Bytes),
-    /// It certainly has no effect.
+    /// Certain to have no effect.
     Refused,
-    /// Nobody knows, or it may have an effect later.
+    /// May have been applied, or may be applied later.
     Unknown,
 }
 
-/// What a controller wants done.
+/// An action for the controller's driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// This is to be sent.
+    /// Send a message.
     Send {
-        /// To the node of this name.
+        /// The receiving node.
         to: Name,
-        /// What.
+        /// The message.
         message: Message,
     },
-    /// The group is to be asked for a linearizable read: it must begin after this.
+    /// Start a linearizable read. An earlier read must not be reused.
     Read {
-        /// Its number.
+        /// Identifies the read.
         round: u64,
     },
-    /// The group is to apply this.
+    /// Propose a command to the Raft group.
     Propose {
-        /// Its number.
+        /// Identifies the proposal.
         ticket: u64,
         /// The command.
         command: Bytes,
     },
 }
 
-/// What is known of a node.
+/// A node's latest heartbeat.
 #[derive(Clone, Copy, Debug)]
 struct Heard {
     incarnation: u64,
@@ -104,7 +104,7 @@ struct Heard {
     position: Option<Position>,
 }
 
-/// A primary's wish to go on.
+/// A primary's request to renew its lease.
 #[derive(Clone, Debug)]
 struct Renewal {
     from: Id,
@@ -112,14 +112,14 @@ struct Renewal {
     received: Duration,
 }
 
-/// The present reign, if it is this controller's.
+/// The period in which this controller is the active one.
 #[derive(Clone, Copy, Debug)]
 struct Reign {
     number: u64,
     since: Duration,
 }
 
-/// See the module.
+/// The controller's state machine. It does no I/O.
 #[derive(Debug)]
 pub struct Controller {
     id: Id,
@@ -128,27 +128,27 @@ pub struct Controller {
     /// The group's feature level.
     level: u32,
     map: Arc<Map>,
-    /// The latest of its attempts to reign: those before count as somebody else's.
+    /// Identifies the latest attempt to become active. Earlier attempts count as another controller's.
     token: u64,
     reign: Option<Reign>,
     heard: BTreeMap<Name, Heard>,
-    /// What nodes want to have changed, by who asked last.
+    /// Map changes requested by nodes: the latest per node and request type.
     wanted: BTreeMap<(Name, u8), Command>,
-    /// What was wanted last, until it is decided.
+    /// The latest desired layout, until it is proposed.
     layout: Option<Layout>,
     waiting: BTreeMap<Name, Renewal>,
     reading: Option<(u64, Vec<Renewal>)>,
     proposal: Option<u64>,
-    /// The version of the map that its latest proposal led to.
+    /// The map version that resulted from the latest proposal.
     answered: u64,
-    /// What it numbers reads and proposals by.
+    /// The counter for read rounds and proposal tickets.
     last_number: u64,
     succession: Succession,
     next: Duration,
 }
 
 impl Controller {
-    /// One that has just begun.
+    /// Creates an inactive controller.
     pub fn new(id: Id, settings: Settings, now: Duration) -> Self {
         Self {
             id,
@@ -171,7 +171,7 @@ impl Controller {
         }
     }
 
-    /// Takes something in.
+    /// Handles one input.
     pub fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
         match input {
             Input::Tick => {}
@@ -190,12 +190,12 @@ impl Controller {
         self.next = now + self.settings.renew_every / 4;
     }
 
-    /// When it wants to be called, at the latest.
+    /// The latest time for the next [`Input::Tick`].
     pub fn deadline(&self) -> Duration {
         self.next
     }
 
-    /// Whether it decides, as far as it knows.
+    /// Whether this is the active controller, as far as it knows.
     pub fn reigns(&self) -> bool {
         self.leads() && self.reign.is_some()
     }
@@ -235,7 +235,7 @@ impl Controller {
     fn asked(&mut self, from: Id, ask: Ask, now: Duration, out: &mut Vec<Effect>) {
         if !self.leads() {
             if matches!(ask, Ask::Renew { .. }) {
-                // Nobody is said to reign by anybody but himself: a rumour of oneself would go in circles.
+                // An inactive controller names the leader, never itself: that would be a redirect loop.
                 let leader = self.leader.clone();
                 tell(&from.name, Tell::Ruler(leader), out);
             }
@@ -337,7 +337,7 @@ impl Controller {
         }
     }
 
-    /// Asks the group whether it still reigns, for all renewals that wait; those that come meanwhile wait for the next.
+    /// Starts one linearizable read for all pending renewals, to confirm that it is still active. Later ones wait for the next.
     fn confirm(&mut self, out: &mut Vec<Effect>) {
         if self.reign.is_none() || self.reading.is_some() || self.waiting.is_empty() {
             return;
@@ -361,7 +361,7 @@ impl Controller {
         }
     }
 
-    /// Each lease rests on a map that was the latest when the primary had asked already: see the cluster's module.
+    /// Grants leases from a map that was read after the renewals arrived. [`crate::cluster`] has the safety argument.
     fn grant(&mut self, renewals: Vec<Renewal>, out: &mut Vec<Effect>) {
         if self.reign.is_none() || self.map.version < self.answered {
             return;
@@ -396,7 +396,7 @@ impl Controller {
                 self.succession.decided();
             }
             Outcome::Refused => self.succession.decided(),
-            // It may be applied at any time from now on: only a new reign ends that.
+            // The proposal may still be applied at any time. Only a new controller epoch fences it.
             Outcome::Unknown => {
                 self.reign = None;
                 self.token += 1;
@@ -420,7 +420,7 @@ impl Controller {
             Some(reign) => {
                 let mut wanted = std::mem::take(&mut self.wanted);
                 if !wanted.is_empty() {
-                    // What is too late already need not be written.
+                    // Drop the commands that the map would reject anyway.
                     let mut map = Map::clone(&self.map);
                     wanted.retain(|_, command| {
                         !disinherits(&map, command) && map.apply(command.clone())
@@ -449,7 +449,7 @@ impl Controller {
         out.push(Effect::Propose { ticket, command });
     }
 
-    /// Nodes that shall hold nothing, hold nothing, and have not been heard for long are no more.
+    /// Forgets nodes that the layout does not need, that hold no data, and that have long been silent.
     fn forget(&self, reign: Reign, now: Duration, commands: &mut Vec<Command>) {
         let (map, long) = (&self.map, self.settings.silence * SILENCES);
         let gone = |(name, member): &(&Name, &Member)| {
@@ -470,8 +470,8 @@ impl Controller {
     }
 }
 
-/// The last wish of a primary that has died since may be to go on without the replicas that alone have its keys now. As long as the
-/// map lists them it has acknowledged nothing that rests on being rid of them.
+/// Whether a command would leave no live process in sync. A dead primary's last request may drop the replicas that now have the
+/// only copy. Ignoring it is safe: while the map lists them, the primary has acknowledged nothing without them.
 fn disinherits(map: &Map, command: &Command) -> bool {
     let Command::Sync { in_sync, .. } = command else {
         return false;

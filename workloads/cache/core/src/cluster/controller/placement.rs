@@ -1,5 +1,5 @@
-//! Giving out slots and nodes: equal ranges of slots, and the replicas of a shard in other zones than its other members
-//! as far as there are any. Who shall not hold a shard any more does until enough others do.
+//! Placement: assigns equal slot ranges to the first shards, and nodes to shards, spread over zones where possible. A surplus
+//! node stays in its shard until enough others are in sync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,18 +33,18 @@ impl Controller {
     }
 }
 
-/// All slots in so many equal ranges.
+/// Splits all slots into equal ranges.
 fn even(shards: u32) -> Vec<Slots> {
     let start = |shard: u32| (u32::from(SLOTS) * shard / shards) as u16;
     let range = |shard| (start(shard)..start(shard + 1)).collect();
     (0..shards).map(range).collect()
 }
 
-/// The members of each shard that gets others. Nodes that have no place get one, where there are too few of those that shall
-/// stay. Once there are enough, the others lose theirs, but for a primary: it hands over first.
+/// The new members of each shard whose membership changes. Free nodes go to shards that have too few permanent members. Once
+/// a shard has enough, its surplus members are removed, except the primary, which fails over first.
 fn seats<'m>(map: &'m Map) -> BTreeMap<u32, BTreeSet<Name>> {
     let (layout, each) = (&map.layout, map.layout.each());
-    // Who lost its place may still have to take over: it is free when its primary has said that it is not counted on.
+    // An unassigned node is a failover candidate until its primary removes it from the in-sync set. Only then is it free.
     let held = |place: &'m Shard| place.members.iter().chain(place.in_sync.keys());
     let placed: BTreeSet<&Name> = map.shards.iter().flat_map(held).collect();
     let is_free = |name: &&Name| layout.keeps(name) && !placed.contains(name);
@@ -76,7 +76,7 @@ fn seats<'m>(map: &'m Map) -> BTreeMap<u32, BTreeSet<Name>> {
         members.insert(name.clone());
         new.push((number, name));
     }
-    // The last ones may have found none but their own zone left.
+    // The last nodes may have found only shards that already have their zone.
     while let Some((one, other)) = exchange(map, &seats, &new) {
         let ((from, name), (to, instead)) = (new[one], new[other]);
         for (shard, goes, comes) in [(from, name, instead), (to, instead, name)] {
@@ -90,17 +90,17 @@ fn seats<'m>(map: &'m Map) -> BTreeMap<u32, BTreeSet<Name>> {
     seats
 }
 
-/// By shard.
+/// The members of each shard.
 type Seats = BTreeMap<u32, BTreeSet<Name>>;
 
-/// How many others of these are in the zone of a node.
+/// The number of other members in a node's zone.
 fn neighbours(map: &Map, members: &BTreeSet<Name>, name: &Name) -> usize {
     let zone = |name: &Name| map.nodes.get(name).map(|node| &node.contact.zone);
     let others = members.iter().filter(|other| *other != name);
     others.filter(|other| zone(other) == zone(name)).count()
 }
 
-/// Two new ones that are to exchange their places: fewer have neighbours then.
+/// Two newly assigned nodes whose swap improves the zone spread.
 fn exchange(map: &Map, seats: &Seats, new: &[(u32, &Name)]) -> Option<(usize, usize)> {
     let near = |shard: u32, name: &Name| neighbours(map, &seats[&shard], name);
     new.iter().enumerate().find_map(|(at, (shard, name))| {
@@ -171,7 +171,7 @@ mod tests {
         }
     }
 
-    /// Kubernetes gives no zone two pods more than another, and says nothing of their order.
+    /// Kubernetes keeps the zone skew at most one, but does not say which ordinals get which zone.
     #[test]
     fn so_they_do_wherever_pods_are_spread_evenly() {
         let names = ["a", "b", "c", "d", "e"];

@@ -1,5 +1,5 @@
-//! Appointing another primary: when the lease of the one before is over for certain, and then the one of its heirs that
-//! has most. Who is asked how far it is answers at once, so that the choice rests on what is, not on what was.
+//! Failover: once the old primary's lease has certainly expired, promotes the in-sync replica with the highest position. The
+//! candidates are polled first, so that the choice uses current positions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,21 +9,21 @@ use crate::cluster::bus::{Position, Tell};
 use crate::cluster::map::{Command, Id, Map, Shard, ordinal};
 use crate::planted::planted;
 
-/// What is known of primaries and their leases under this reign.
+/// Lease and failover state in the current controller epoch.
 #[derive(Debug, Default)]
 pub(super) struct Succession {
-    /// By shard: the epoch, and when the latest lease that was granted in it was asked for at the latest.
+    /// Per shard: the epoch, and when the latest granted renewal was received.
     leases: BTreeMap<u32, (u64, Duration)>,
     resigned: BTreeSet<(u32, u64)>,
-    /// The shards for which another primary is being appointed.
+    /// Shards with a promotion in flight.
     promoting: BTreeSet<u32>,
-    /// Since when heirs are asked how far they are.
+    /// When the candidates of a shard were asked for their positions.
     seeking: BTreeMap<u32, Duration>,
 }
 
 impl Succession {
-    /// Takes a newer map in. Whoever was appointed has time to ask for its lease; so has everybody under a new reign,
-    /// as nobody knows what was granted before.
+    /// Adopts a newer map. A new primary gets one lease period to request its lease. So does every primary in a new controller
+    /// epoch, because the leases that the previous controller granted are unknown.
     pub fn learn(&mut self, map: &Map, now: Duration) {
         for (number, place) in (0..).zip(&map.shards) {
             let lease = self.leases.get(&number);
@@ -41,7 +41,7 @@ impl Succession {
         self.resigned.retain(ended);
     }
 
-    /// Notes a lease, if the primary of that epoch may have one.
+    /// Records a lease. Returns false if the primary of that epoch must not get one.
     pub fn grant(&mut self, shard: u32, epoch: u64, asked: Duration) -> bool {
         if self.promoting.contains(&shard) || self.resigned.contains(&(shard, epoch)) {
             return false;
@@ -52,12 +52,12 @@ impl Succession {
         true
     }
 
-    /// A primary answers nobody any more.
+    /// Records that a primary has stopped serving.
     pub fn resigned(&mut self, shard: u32, epoch: u64) {
         self.resigned.insert((shard, epoch));
     }
 
-    /// The proposal has ended.
+    /// The proposal has completed.
     pub fn decided(&mut self) {
         self.promoting.clear();
     }
@@ -97,7 +97,7 @@ impl Controller {
         }
     }
 
-    /// Whether nobody can hold a lease for a shard.
+    /// Whether it is certain that no process holds the shard's lease.
     fn is_vacant(&self, number: u32, place: &Shard, now: Duration) -> bool {
         let lapse = match planted!(DriftForgotten) {
             true => self.settings.lease,
@@ -109,7 +109,7 @@ impl Controller {
             || lease.is_some_and(|(_, asked)| now >= *asked + lapse)
     }
 
-    /// The heir that has most, once all have said how far they are, or had the time to.
+    /// The candidate with the highest position, once all have reported or timed out.
     fn successor(&self, number: u32, since: Duration, now: Duration) -> Option<Id> {
         let map = &self.map;
         let place = map.shard(number)?;
@@ -134,12 +134,12 @@ impl Controller {
             .filter(|(position, _)| position.is_some() || planted!(PromotesAnybody))
             .collect();
         let complete = told.len() == others.count() || now >= since + self.settings.renew_every;
-        // Of those that are equally far one that shall hold the shard for longer, and then the highest, which upgrades reach first.
+        // Ties go to a node that the layout keeps, then to the highest ordinal, which upgrades reach first.
         let best = told.into_iter().max_by_key(|(position, id)| {
             (*position, map.layout.keeps(&id.name), ordinal(&id.name))
         });
         let best = best.map(|(_, id)| id.clone());
-        // Who gave the shard up for nothing has it again.
+        // A primary that resigned is promoted again if there is no other candidate.
         let gave_up = place.primary.clone().filter(|id| {
             let resigned = &self.succession.resigned;
             resigned.contains(&(number, place.epoch)) && self.heard_since(id, since).is_some()
@@ -153,7 +153,7 @@ impl Controller {
     }
 }
 
-/// Whoever spoke since then is there.
+/// A node with a heartbeat since this time counts as alive.
 fn reachable(now: Duration, controller: &Controller) -> Duration {
     now.saturating_sub(controller.settings.silence)
 }

@@ -1,4 +1,4 @@
-//! A controller with a group that answers at once.
+//! Controller tests against a fake Raft group that responds immediately.
 
 use super::*;
 use crate::cluster::map::Contact;
@@ -8,7 +8,7 @@ struct Scene {
     controller: Controller,
     map: Map,
     now: Duration,
-    /// What was sent to nodes, since it was looked at.
+    /// Messages sent to nodes since the last check.
     told: Vec<(Name, Tell)>,
     /// Reads that are not answered yet.
     reads: Vec<u64>,
@@ -25,7 +25,7 @@ fn id(name: &str) -> Id {
 }
 
 impl Scene {
-    /// One shard of a and b; a reigns.
+    /// One shard on a and b. The active controller is a.
     fn new() -> Self {
         let settings = Settings {
             group: vec!["a".into()],
@@ -157,7 +157,7 @@ fn a_lease_rests_on_a_read_that_began_after_it_was_asked_for() {
     scene.answers_reads = false;
     scene.renew("a");
     assert_eq!((scene.reads.len(), scene.leases()), (1, 0));
-    // Somebody else reigns by now.
+    // Another controller has become active.
     let ruler = id("b");
     scene.map.apply(Command::Reign { ruler, token: 1 });
     let (round, map) = (scene.reads[0], Some(Arc::new(scene.map.clone())));
@@ -171,7 +171,7 @@ fn a_new_ruler_waits_a_whole_lease() {
     let mut scene = Scene::new();
     scene.both_in_sync();
     scene.wait(LEASE * 2 / 3);
-    // It lost its reign and has it again: what was granted meanwhile, nobody knows.
+    // It lost the active role and regains it. The leases granted in between are unknown.
     let ruler = id("b");
     scene.map.apply(Command::Reign { ruler, token: 1 });
     scene.step(Input::Map(Arc::new(scene.map.clone())));

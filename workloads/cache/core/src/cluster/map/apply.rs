@@ -1,5 +1,5 @@
-//! What changes the map, and when it may. Each command is checked against what it was decided on: one that comes late,
-//! twice, or from somebody who does not reign any more changes nothing.
+//! Commands that change the cluster map. Each is validated against the state that it was decided on, so one that is late,
+//! duplicated or from a deposed controller has no effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,55 +11,55 @@ use crate::slot::Slots;
 /// A change of the map.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Somebody begins to reign: what earlier rulers decided and what is still under way counts no more.
+    /// Starts a new controller epoch. This fences all in-flight decisions of earlier controllers.
     Reign {
-        /// Who.
+        /// The new active controller.
         ruler: Id,
-        /// Which of its attempts.
+        /// Identifies the controller's attempt.
         token: u64,
     },
-    /// A process takes a name.
+    /// Registers a process under its pod name.
     Register {
         /// The process.
         id: Id,
-        /// The process that had the name, as far as it knows: a late command of a dead process fails.
+        /// The incarnation to replace. It makes a late command of a dead process fail.
         replaces: Option<u64>,
-        /// Where clients find it.
+        /// The address for clients.
         contact: Contact,
     },
-    /// There shall be other shards.
+    /// Sets the desired layout.
     Want {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
-        /// How many, and of how many nodes.
+        /// The numbers of shards and replicas.
         layout: Layout,
     },
-    /// A node is gone for good.
+    /// Removes a node permanently.
     Forget {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
         /// Its name.
         name: Name,
     },
-    /// The first shards.
+    /// Creates the first shards.
     Found {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
         /// Their slots.
         shards: Vec<Slots>,
     },
-    /// Who shall hold a shard.
+    /// Sets the members of a shard.
     Place {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
         /// The shard.
         shard: u32,
-        /// Those who shall.
+        /// The new members.
         members: BTreeSet<Name>,
     },
-    /// Another primary.
+    /// Promotes a new primary.
     Promote {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
         /// The shard.
         shard: u32,
@@ -68,7 +68,7 @@ pub enum Command {
         /// The new primary.
         to: Id,
     },
-    /// A primary says who holds all that it acknowledged. The same as before ends what it said in between.
+    /// Replaces the in-sync set. Even an unchanged set raises the revision, which fences the primary's earlier proposals.
     Sync {
         /// The shard.
         shard: u32,
@@ -76,41 +76,41 @@ pub enum Command {
         epoch: u64,
         /// The revision that it replaces.
         revision: u64,
-        /// Those who do, the primary among them.
+        /// The processes that have all acknowledged writes, including the primary.
         in_sync: BTreeMap<Name, u64>,
     },
-    /// More shards, without slots.
+    /// Adds shards without slots.
     Grow {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
-        /// How many there shall be.
+        /// The new number of shards.
         shards: u32,
     },
-    /// The last shard goes, if it has nothing.
+    /// Removes the last shard, if it has no slots and no migration is running.
     Shrink {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
     },
-    /// Slots shall go to another shard.
+    /// Starts a slot migration.
     Give {
-        /// Decided under this reign.
+        /// The fencing token.
         reign: u64,
-        /// The shard that has them.
+        /// The source shard.
         shard: u32,
-        /// The shard that gets them.
+        /// The target shard.
         to: u32,
         /// The slots.
         slots: Slots,
     },
-    /// They have arrived: from now on they are the other's.
+    /// Commits a slot migration: the target owns the slots from now on.
     Hand {
-        /// The shard that had them.
+        /// The source shard.
         shard: u32,
         /// Its primary's epoch.
         epoch: u64,
-        /// Which gift it was.
+        /// The migration's id.
         gift: u64,
-        /// The epoch of the primary that took them.
+        /// The importing primary's epoch.
         to_epoch: u64,
     },
 }
@@ -151,7 +151,7 @@ impl Command {
 }
 
 impl Map {
-    /// Applies a command; whether it changed anything.
+    /// Applies a command. Returns whether it was accepted.
     pub fn apply(&mut self, command: Command) -> bool {
         let changed = self.change(command).is_some();
         self.version += u64::from(changed);
@@ -224,7 +224,7 @@ impl Map {
             Command::Grow { reign, shards } => {
                 let map = self.ruled_by(reign)?;
                 let more = map.shards.len()..shards as usize;
-                // One of the same number may have been there before: no primary of that has an epoch of this.
+                // A shard with this number may have existed before. Start above all its epochs.
                 let epoch = map.version;
                 let shard = |_| Shard {
                     epoch,
@@ -293,11 +293,11 @@ impl Map {
         let current = place.epoch == epoch && place.revision == revision;
         let primary = place.primary.as_ref()?;
         let has_primary = in_sync.get(&primary.name) == Some(&primary.incarnation);
-        // A process that has died since would be waited for.
+        // Writes would wait for a process that has died in the meantime.
         let alive = in_sync.iter().all(|(name, incarnation)| {
             let same = place.in_sync.get(name) == Some(incarnation);
             let is_alive = self.nodes.get(name).map(|it| it.incarnation) == Some(*incarnation);
-            // Nor does anybody join who was let go of meanwhile.
+            // A node that was unassigned in the meantime does not join either.
             same || is_alive && place.members.contains(name)
         });
         if !current || !has_primary || !alive {

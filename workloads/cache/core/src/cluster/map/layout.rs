@@ -1,5 +1,5 @@
-//! How many shards there shall be, and on which nodes: those with the lowest ordinals, as many as are needed. What the others
-//! hold goes to these, and then they may end.
+//! The desired layout: the numbers of shards and replicas. It uses the nodes with the lowest ordinals. Other nodes can stop
+//! once their data has moved to these.
 
 use std::collections::BTreeSet;
 
@@ -8,30 +8,30 @@ use crate::cluster::wire::wire;
 use crate::planted::planted;
 use crate::slot::SLOTS;
 
-/// What whoever runs the nodes wants.
+/// The layout that the operator wants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
-    /// Rises with every wish: an earlier one that comes late is not taken.
+    /// Increases with every change, so that a late older layout is rejected.
     pub generation: u64,
-    /// How many shards; none before anybody has said so.
+    /// The number of shards; 0 until a layout is set.
     pub shards: u32,
-    /// How many nodes hold the keys of a shard beside its primary.
+    /// Replicas per shard, excluding the primary.
     pub replicas: u32,
 }
 wire!(struct Layout { generation, shards, replicas });
 
 impl Layout {
-    /// How many nodes hold a shard.
+    /// Nodes per shard.
     pub(in crate::cluster) fn each(&self) -> usize {
         1 + self.replicas as usize
     }
 
-    /// How many nodes are needed for all of it.
+    /// The total number of nodes.
     pub fn nodes(&self) -> u32 {
         self.shards.saturating_mul(self.replicas.saturating_add(1))
     }
 
-    /// Whether a node is one of them.
+    /// Whether the layout includes a node.
     pub fn keeps(&self, name: &Name) -> bool {
         ordinal(name).is_none_or(|ordinal| ordinal < self.nodes())
     }
@@ -43,10 +43,10 @@ pub(in crate::cluster) fn ordinal(name: &Name) -> Option<u32> {
 }
 
 impl Map {
-    /// Those who hold a shard and shall, as many as there shall be, its primary first: the others may let go of it. `None`
-    /// as long as there are too few.
+    /// A full set of in-sync members that the layout keeps, preferring the primary. The other members can then be removed.
+    /// `None` while there are too few.
     pub(in crate::cluster) fn enough(&self, place: &Shard) -> Option<BTreeSet<Name>> {
-        // A primary may have been let go of while it was being promoted.
+        // A primary may have been unassigned during its promotion.
         let belongs =
             |id: &Id| place.members.contains(&id.name) || place.primary.as_ref() == Some(id);
         let shall = |id: &Id| self.layout.keeps(&id.name) && belongs(id);
@@ -65,7 +65,7 @@ impl Map {
         !self.shards.is_empty() && shards.all(|place| place.members.len() >= each)
     }
 
-    /// How many slots each shard shall have: those that have most already have the one more that some get.
+    /// The target slot count of each shard. The remainder goes to the shards that have most slots now.
     pub(in crate::cluster) fn shares(&self) -> Vec<usize> {
         let wanted = self.layout.shards as usize;
         let sizes: Vec<usize> = self.shards.iter().map(|place| place.slots.len()).collect();
@@ -82,14 +82,14 @@ impl Map {
         shares
     }
 
-    /// How many slots are not in the shard where they shall be.
+    /// The number of slots that still have to migrate.
     pub fn misplaced(&self) -> usize {
         let sizes = self.shards.iter().map(|place| place.slots.len());
         let beyond = sizes.zip(self.shares());
         beyond.map(|(size, share)| size.saturating_sub(share)).sum()
     }
 
-    /// How many nodes are needed as it is, by their ordinals: nothing rests on those beyond.
+    /// The number of nodes that must keep running: one more than the highest ordinal in use.
     pub fn needed(&self) -> u32 {
         if planted!(NodesGoBeforeTheirKeys) {
             return self.layout.nodes();
@@ -102,7 +102,7 @@ impl Map {
         ordinals.max().map_or(0, |highest| highest + 1)
     }
 
-    /// Whether all is where it shall be. Who is not in sync for a moment is in its place all the same.
+    /// Whether slots and members match the layout. A member that is temporarily out of sync still counts.
     pub fn is_settled(&self) -> bool {
         let (layout, each) = (&self.layout, self.layout.each());
         let is_staffed = |place: &Shard| {

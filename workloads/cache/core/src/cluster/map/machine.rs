@@ -9,17 +9,17 @@ use crate::cluster::wire::{decode, encode};
 
 const MAP: &[u8] = b"map";
 
-/// Applies batches of commands to the map. Its answer is the version that the map has after them.
+/// Applies batches of commands to the map. The response is the resulting map version.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Machine;
 
 impl Machine {
-    /// Commands that are applied together, each by itself.
+    /// Encodes a batch. Each command is accepted or rejected independently.
     pub fn encode(commands: Vec<Command>) -> Bytes {
         encode(&commands)
     }
 
-    /// Applies an encoded batch and returns the answer. An undecodable batch is an error and changes nothing.
+    /// Applies an encoded batch and returns the response. An undecodable batch is an error and changes nothing.
     pub fn run(map: &mut Map, commands: Bytes) -> Result<Bytes, StateError> {
         for command in decode_batch(commands)? {
             map.apply(command);
@@ -27,7 +27,7 @@ impl Machine {
         Ok(Bytes::copy_from_slice(&map.version.to_be_bytes()))
     }
 
-    /// The version in an answer.
+    /// The map version in a response.
     pub fn version(answer: &[u8]) -> u64 {
         answer.try_into().map_or(0, u64::from_be_bytes)
     }
@@ -59,7 +59,7 @@ fn stored(bytes: Option<Bytes>) -> Result<Map, StateError> {
     map.map_err(|why| undecodable("the stored slot map", why))
 }
 
-/// The map in a group's state.
+/// Reads the map from a group's stored state.
 pub fn read_map(read: &dyn Read, group: GroupId) -> Result<Map, StateError> {
     stored(read.get(&[&machine_prefix(group)[..], MAP].concat())?)
 }

@@ -1,4 +1,4 @@
-//! Who holds which slots: the state that the group agrees on, and what may change it.
+//! The cluster map: nodes, shards and slot ownership, as replicated by the Raft group.
 
 mod apply;
 mod layout;
@@ -22,18 +22,18 @@ use crate::slot::Slots;
 /// A pod's name.
 pub type Name = Arc<str>;
 
-/// A process: its memory begins and ends with it.
+/// Identifies one process. A restarted pod has lost its data, and has a new incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
     /// The pod's name.
     pub name: Name,
-    /// Drawn when the process started, and kept nowhere.
+    /// Chosen randomly at startup and never persisted.
     pub incarnation: u64,
 }
 wire!(struct Id { name, incarnation });
 
 impl Id {
-    /// From a map's entry.
+    /// Converts an entry of an in-sync set.
     pub(super) fn of((name, incarnation): (&Name, &u64)) -> Self {
         Self {
             name: name.clone(),
@@ -48,16 +48,16 @@ impl fmt::Display for Id {
     }
 }
 
-/// Where clients find a node.
+/// The address of a node for clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contact {
     /// Its host name.
     pub host: String,
-    /// The port that speaks RESP.
+    /// The RESP port.
     pub client: u16,
-    /// The port that speaks HTTP.
+    /// The HTTP port.
     pub http: u16,
-    /// Its zone; empty where nobody said.
+    /// The zone; empty if unknown.
     pub zone: String,
 }
 wire!(struct Contact { host, client, http, zone });
@@ -67,72 +67,72 @@ wire!(struct Contact { host, client, http, zone });
 pub struct Member {
     /// The process that has the name now.
     pub incarnation: u64,
-    /// Where it is found.
+    /// The address for clients.
     pub contact: Contact,
 }
 wire!(struct Member { incarnation, contact });
 
-/// Slots on their way to another shard.
+/// A slot migration in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gift {
-    /// No other has it: what was said of an earlier one is not taken for this.
+    /// A unique id, so that messages about an earlier migration are not mistaken for this one.
     pub number: u64,
-    /// The shard that gets them.
+    /// The target shard.
     pub to: u32,
-    /// The slots; until they have arrived they belong to the shard that gives them.
+    /// The slots. The source owns them until the migration is committed.
     pub slots: Slots,
 }
 wire!(struct Gift { number, to, slots });
 
-/// Some slots, and who holds their keys.
+/// A set of slots with its primary and replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shard {
     /// Its slots.
     pub slots: Slots,
-    /// Rises with every primary that is appointed.
+    /// Increases with every promotion.
     pub epoch: u64,
-    /// Rises with every change of `in_sync`.
+    /// Increases with every change of `in_sync`.
     pub revision: u64,
-    /// Who takes writes, while it has a lease.
+    /// The primary. It accepts writes while it has a lease.
     pub primary: Option<Id>,
-    /// Who shall hold its keys, the primary among them.
+    /// The assigned nodes, including the primary.
     pub members: BTreeSet<Name>,
-    /// The processes that hold all that was acknowledged, the primary among them.
+    /// The processes that have all acknowledged writes, including the primary.
     pub in_sync: BTreeMap<Name, u64>,
-    /// The latest epoch that began without its keys.
+    /// The latest epoch that started with an empty keyspace.
     pub emptied: u64,
-    /// What it gives to another shard.
+    /// The outgoing slot migration.
     pub gives: Option<Gift>,
 }
 wire!(struct Shard { slots, epoch, revision, primary, members, in_sync, emptied, gives });
 
 impl Shard {
-    /// Whether this process holds all that was acknowledged.
+    /// Whether this process is in the in-sync set.
     pub fn has_in_sync(&self, id: &Id) -> bool {
         self.in_sync.get(&id.name) == Some(&id.incarnation)
     }
 }
 
-/// Who decides for the group.
+/// The controller whose decisions the map accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ruler {
     /// The process.
     pub id: Id,
-    /// Which of its attempts it was.
+    /// Identifies the controller's attempt to become active.
     pub token: u64,
 }
 wire!(struct Ruler { id, token });
 
-/// All of it.
+/// The cluster map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Map {
-    /// Rises with every change.
+    /// Increases with every change.
     pub version: u64,
-    /// Rises with every ruler.
+    /// Increases with every activation of a controller.
     pub reign: u64,
-    /// Who decides on primaries; nobody else's decisions are taken.
+    /// The active controller. Decisions of others are rejected.
     pub ruler: Option<Ruler>,
-    /// What there shall be.
+    /// The desired layout.
     pub layout: Layout,
     /// The registered nodes.
     pub nodes: BTreeMap<Name, Member>,
@@ -141,20 +141,20 @@ pub struct Map {
 }
 wire!(struct Map { version, reign, ruler, layout, nodes, shards });
 
-/// What a process is to the cluster.
+/// The role of a process in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
-    /// It holds nothing.
+    /// Not assigned to a shard.
     #[default]
     Idle,
-    /// It takes writes for a shard.
+    /// Accepts writes for a shard.
     Primary {
         /// The shard.
         shard: u32,
-        /// Since which epoch.
+        /// The epoch of its promotion.
         epoch: u64,
     },
-    /// It follows a shard's primary.
+    /// Replicates a shard's primary.
     Replica {
         /// The shard.
         shard: u32,
@@ -179,13 +179,13 @@ impl Role {
 }
 
 impl Map {
-    /// Whether this process is the one that has its name.
+    /// Whether this process is the registered incarnation of its name.
     pub fn knows(&self, id: &Id) -> bool {
         let member = self.nodes.get(&id.name);
         member.is_some_and(|member| member.incarnation == id.incarnation)
     }
 
-    /// What a process is.
+    /// The role of a process.
     pub fn role(&self, id: &Id) -> Role {
         let mut replica = Role::Idle;
         for (shard, place) in (0..).zip(&self.shards) {
@@ -208,7 +208,7 @@ impl Map {
         self.shards.get(number as usize)
     }
 
-    /// Who may take a shard over without losing what was acknowledged.
+    /// The processes that can be promoted without losing acknowledged writes.
     pub fn heirs<'a>(&'a self, shard: &'a Shard) -> impl Iterator<Item = Id> + 'a {
         shard
             .in_sync
@@ -217,7 +217,7 @@ impl Map {
             .filter(move |id| self.knows(id))
     }
 
-    /// Whether nobody can hold the keys of a shard any more, so that it may start empty.
+    /// Whether all in-sync processes have lost their data, so that the shard may restart empty.
     pub fn is_lost(&self, shard: &Shard) -> bool {
         self.heirs(shard).next().is_none()
     }

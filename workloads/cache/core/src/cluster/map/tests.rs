@@ -64,7 +64,7 @@ fn a_name_goes_over_from_the_process_that_had_it() {
     let mut map = founded();
     assert!(!map.apply(register(id("b", 2), None)));
     assert!(map.apply(register(id("b", 2), Some(1))));
-    // Late words of the dead process.
+    // A late command of the dead process.
     assert!(!map.apply(register(id("b", 1), None)));
     assert!(map.knows(&id("b", 2)) && !map.knows(&id("b", 1)));
 }
@@ -149,12 +149,12 @@ fn slots_change_hands_once() {
     let first = hand(&map, epoch + 1);
     assert!(
         !map.apply(hand(&map, epoch)),
-        "to a primary that did not take them"
+        "to a primary that did not import them"
     );
     assert!(map.apply(first.clone()));
     assert_eq!(map.shards[1].slots, (0..10).collect());
     assert!(map.apply(give(10..20)));
-    assert!(!map.apply(first), "late words of the gift before");
+    assert!(!map.apply(first), "a late command of the previous migration");
     assert!(map.apply(hand(&map, epoch + 1)));
     assert_eq!(map.shards[1].slots, (0..20).collect());
 }

@@ -1,4 +1,4 @@
-//! The latest part of a shard's history, in the pieces in which it was sent.
+//! The replication backlog: the tail of a shard's replication stream, in the blocks in which it was sent.
 
 use std::collections::VecDeque;
 
@@ -6,14 +6,14 @@ use bytes::Bytes;
 
 use crate::slot::{SLOTS, Slots};
 
-/// A piece that a command would make longer than this ends before it: each is copied for each replica, and kept or dropped whole.
+/// A block is sealed before a command would exceed this size. Blocks are copied per replica, and kept or dropped whole.
 const FULL: usize = 256 << 10;
-/// What a piece takes besides its bytes: of one small write that is ten times as much.
+/// Memory overhead per block. For a single small write it is ten times the payload.
 const OVERHEAD: u64 = 256;
-/// What pieces may take so, however small the limit.
+/// The total overhead that is allowed however small the limit is.
 const LEAST_OVERHEAD: u64 = 1 << 20;
 
-/// See the module.
+/// A bounded queue of blocks, indexed by replication offset.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     pieces: VecDeque<(u64, Bytes)>,
@@ -21,18 +21,18 @@ pub(super) struct Backlog {
     end: u64,
     held: u64,
     limit: u64,
-    /// Where the latest piece begins that is more than full, and its length. It is kept beyond the limit: one large value must not
-    /// push out what replicas are still to get.
+    /// Offset and length of the latest oversized block. It does not count against the limit, so that one large value does not
+    /// displace what replicas still need.
     large: Option<(u64, u64)>,
     changes: Option<Changes>,
 }
 
-/// Where each slot changed last: what a replica lacks for which the backlog goes back too little.
+/// The offset of each slot's latest change. It determines what to resend to a replica that has fallen out of the backlog.
 #[derive(Debug)]
 struct Changes {
-    /// Nothing is known of what was before.
+    /// The offset at which tracking started.
     since: u64,
-    /// By slot: where the history stood after its latest change.
+    /// Per slot: the offset after its latest change.
     latest: Box<[u64]>,
 }
 
@@ -44,12 +44,12 @@ impl Backlog {
         }
     }
 
-    /// Where the history ends.
+    /// The current replication offset.
     pub fn end(&self) -> u64 {
         self.end
     }
 
-    /// How many bytes are kept.
+    /// The memory in use.
     pub fn held(&self) -> u64 {
         let changes = self
             .changes
@@ -67,7 +67,7 @@ impl Backlog {
         self.held > self.limit + large || self.overhead() > self.limit.max(LEAST_OVERHEAD)
     }
 
-    /// Notes from now on which slots change, or no more.
+    /// Starts or stops tracking which slots change.
     pub fn track(&mut self, yes: bool) {
         self.changes = yes.then(|| Changes {
             since: self.end,
@@ -75,20 +75,20 @@ impl Backlog {
         });
     }
 
-    /// The slots that have changed since an offset; none if nobody knows.
+    /// The slots that have changed since an offset; `None` if tracking does not reach back that far.
     pub fn changed_since(&self, offset: u64) -> Option<Slots> {
         let changes = self.changes.as_ref()?;
         let changed = |slot: &u16| changes.latest[usize::from(*slot)] > offset;
         (offset >= changes.since).then(|| (0..SLOTS).filter(changed).collect())
     }
 
-    /// Begins anew at an offset.
+    /// Clears the backlog and continues at an offset.
     pub fn restart(&mut self, offset: u64) {
         *self = Self::new(self.limit);
         self.end = offset;
     }
 
-    /// Takes frames in that change these slots; they belong to one piece with those before, until it is sealed.
+    /// Appends frames to the open block. `touched` lists the slots that they change.
     pub fn write(&mut self, frames: &[u8], touched: &[u16]) {
         if self.open.len() + frames.len() > FULL {
             self.seal();
@@ -102,7 +102,7 @@ impl Backlog {
         }
     }
 
-    /// Ends a piece: only then can it be sent.
+    /// Closes the open block, so that it can be sent.
     pub fn seal(&mut self) {
         if !self.open.is_empty() {
             let piece = std::mem::take(&mut self.open).into_boxed_slice().into();
@@ -110,7 +110,7 @@ impl Backlog {
         }
     }
 
-    /// Takes a piece in that another has sealed.
+    /// Appends a block that the primary sealed.
     pub fn push(&mut self, piece: Bytes) {
         self.end += piece.len() as u64;
         self.keep(piece);
@@ -123,7 +123,7 @@ impl Backlog {
             self.large = Some((self.end - length, length));
         }
         self.pieces.push_back((self.end - length, piece));
-        // The latest stays, however long it is: it was not sent yet.
+        // The latest block stays whatever its size: it has not been sent yet.
         while self.is_too_long()
             && self.pieces.len() > 1
             && let Some((start, oldest)) = self.pieces.pop_front()
@@ -133,12 +133,12 @@ impl Backlog {
         }
     }
 
-    /// Whether everything from there on is here, beginning with a whole piece.
+    /// Whether a partial resync can start at this offset: it is the end, or the start of a retained block.
     pub fn reaches(&self, offset: u64) -> bool {
         offset == self.end || self.piece(offset).is_some()
     }
 
-    /// The piece that begins there.
+    /// The block that starts at this offset.
     pub fn piece(&self, offset: u64) -> Option<&Bytes> {
         let at = self
             .pieces

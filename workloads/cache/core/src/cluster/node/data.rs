@@ -1,4 +1,4 @@
-//! What a node asks of the engine that holds its keys.
+//! The node's access to the storage engine.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use crate::cluster::map::Role;
 use crate::slot::Slots;
 use crate::{Dump, Engine, Millis};
 
-/// The engine, and what time it is by the wall clock.
+/// The engine with the current wall-clock time.
 #[derive(Debug)]
 pub struct Data<'a> {
     /// The engine; its journal must be on.
@@ -17,19 +17,19 @@ pub struct Data<'a> {
 }
 
 impl Data<'_> {
-    /// It serves these slots as this from now on.
+    /// Sets the engine's role and served slots.
     pub(super) fn serve(&mut self, role: Role, slots: &Slots) {
         self.engine.follow(!matches!(role, Role::Primary { .. }));
         self.engine.serve(slots);
     }
 
-    /// Forgets all keys, without a word to anybody.
+    /// Deletes all keys without replicating the deletion.
     pub(super) fn clear(&mut self) {
         self.engine.drop_slots(&Slots::all());
         self.engine.journal().clear();
     }
 
-    /// Applies what a primary wrote.
+    /// Applies frames from a primary.
     pub(super) fn apply(&mut self, bytes: &[u8]) -> Result<(), Damaged> {
         let mut frames = frames(bytes);
         for frame in &mut frames {
@@ -41,7 +41,7 @@ impl Data<'_> {
         }
     }
 
-    /// The next piece of a copy, and whether there is more.
+    /// The next frames of a snapshot, and whether more follow.
     pub(super) fn copy(&mut self, copy: &mut Dump, at_most: usize) -> (Bytes, bool) {
         let mut frames = Vec::new();
         let more = self.engine.dump(copy, at_most, &mut frames);

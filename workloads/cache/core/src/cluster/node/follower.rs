@@ -1,9 +1,9 @@
-//! A replica as its primary sees it, and what it is sent next.
+//! The primary's side of one replication stream: resync state, flow control and what to send next.
 //!
-//! A copy is made while writes go on. Its frames stand in one order with those of the history: a piece of the copy is
-//! taken only when everything written so far was sent before, so that a frame never follows the copy of what it did.
+//! A snapshot is sent while writes continue, in one order with the stream's frames. A snapshot chunk is read only after all
+//! earlier writes were sent, so a frame never follows a chunk that already contains its effect.
 //!
-//! Whoever is slower than the backlog is long keeps what it has, and gets a copy of the slots that have changed since.
+//! A replica that falls out of the backlog keeps its data and gets a snapshot of the slots that have changed.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,47 +17,47 @@ use crate::cluster::map::Id;
 use crate::planted::planted;
 use crate::slot::Slots;
 
-/// How many pieces may be on their way to a replica.
+/// The maximum number of unacknowledged messages per replica.
 const WINDOW: usize = 16;
-/// No other follows while they have so many bytes: each waits as a copy for a replica that is slow.
+/// The maximum unacknowledged bytes. For a slow replica, each message waits in memory as a copy.
 const WINDOW_BYTES: usize = 2 << 20;
 
-/// See the module.
+/// The primary's view of one replica, or of an importing primary.
 #[derive(Debug)]
 pub(super) struct Follower {
     pub id: Id,
     pub ask: u64,
-    /// When it was heard last; `None`: it is gone.
+    /// `None` if the replica is disconnected.
     pub heard: Option<Duration>,
-    /// What it takes, if it is the primary of another shard.
+    /// The migrating slots, if the receiver is an importing primary.
     only: Option<Slots>,
     stage: Standing,
-    /// Up to where the history was sent.
+    /// The offset up to which the stream was sent.
     sent: u64,
-    /// The next piece's number, and what the replica holds after each that is on its way, with its bytes.
+    /// The next sequence number. `in_flight` has each unacknowledged message's resulting offset and size.
     number: u64,
     on_way: VecDeque<(Option<u64>, usize)>,
     holds: Option<u64>,
     fed: Duration,
 }
 
-/// What a primary sends from.
+/// The state and settings that a primary sends from.
 pub(super) struct Source<'a> {
     pub history: &'a History,
     pub copy_bytes: usize,
-    /// After so long without anything to send it says that it is there.
+    /// An idle stream gets a heartbeat after this time.
     pub idle: Duration,
     pub now: Duration,
 }
 
 #[derive(Debug)]
 enum Standing {
-    /// It is to go on from its position.
+    /// The replica continues from its position.
     Resumes,
-    /// It needs a copy: of these slots and what has changed since it was sent something, or of everything.
+    /// The replica needs these slots and all that changed since `sent`; with `None`, a full resync.
     Parted(Option<Slots>),
     Copying(Dump),
-    /// All of the copy was sent.
+    /// Only the end marker of the snapshot remains to be sent.
     Copied,
     Follows,
 }
@@ -82,7 +82,7 @@ impl Follower {
         }
     }
 
-    /// The primary of another shard, which takes these slots.
+    /// A link to the primary that imports these slots.
     pub fn taker(id: Id, ask: u64, slots: Slots, now: Duration) -> Self {
         Self {
             only: Some(slots),
@@ -90,7 +90,7 @@ impl Follower {
         }
     }
 
-    /// How many pieces it lacks; as many as there can be while it has no whole copy.
+    /// The number of unacknowledged messages; `usize::MAX` while anything is unsent.
     pub fn lacks(&self, end: u64) -> usize {
         match self.stage {
             Standing::Follows if self.sent == end => self.on_way.len(),
@@ -98,23 +98,23 @@ impl Follower {
         }
     }
 
-    /// Up to where it holds the history; `None` if it must have a copy first.
+    /// The acknowledged offset; `None` until the replica has a complete snapshot.
     pub fn holds(&self) -> Option<u64> {
         self.holds
     }
 
-    /// Whether it holds a part of the history, and goes on.
+    /// Whether the replica has complete data and is responding.
     pub fn is_well(&self, now: Duration, silence: Duration) -> bool {
         let heard = self.heard.is_some_and(|at| now < at + silence);
         heard && self.holds.is_some()
     }
 
-    /// Up to where the history was sent.
+    /// The offset up to which the stream was sent.
     pub fn sent(&self) -> u64 {
         self.sent
     }
 
-    /// It has all pieces before `next`.
+    /// Acknowledges all messages before `next`.
     pub fn acknowledged(&mut self, next: u64, now: Duration) {
         self.heard = Some(now);
         while self.number - (self.on_way.len() as u64) < next {
@@ -125,8 +125,8 @@ impl Follower {
         }
     }
 
-    /// Sends as much as may be on its way, or a word now and then where there is nothing. One that is spared is not told
-    /// to forget what it has.
+    /// Fills the send window, or sends a heartbeat when idle. A failover candidate gets no snapshot, because that would
+    /// discard its data.
     pub fn feed(
         &mut self,
         source: &Source<'_>,
@@ -148,7 +148,7 @@ impl Follower {
         }
     }
 
-    /// The bytes that were sent, and are not acknowledged.
+    /// The unacknowledged bytes.
     pub fn on_way(&self) -> usize {
         self.on_way.iter().map(|(_, bytes)| bytes).sum()
     }
@@ -172,7 +172,7 @@ impl Follower {
                 Some(_) => Piece::Renew { offset: end },
                 None => Piece::Begin { offset: end },
             };
-            // A replica gets all that is here, what comes from other shards too.
+            // A replica gets every slot, including those being imported.
             let mut slots = lacks.unwrap_or_else(Slots::all);
             if let Some(only) = &self.only {
                 slots = only.iter().filter(|slot| slots.contains(*slot)).collect();
@@ -188,7 +188,7 @@ impl Follower {
         let overtakes = matches!(self.stage, Standing::Copying(_)) && planted!(CopyOvertakesFrames);
         while self.sent < end && !overtakes {
             let Some(frames) = source.history.backlog.piece(self.sent) else {
-                // The backlog has gone on without it.
+                // The replica has fallen out of the backlog.
                 self.part();
                 return self.next(source, data, spared);
             };
@@ -217,7 +217,7 @@ impl Follower {
         }
     }
 
-    /// What it acknowledges from now on says nothing about a whole history.
+    /// Switches to a snapshot. Acknowledgements of messages in flight no longer imply complete data.
     fn part(&mut self) {
         let rest = match &self.stage {
             Standing::Copying(copy) if !planted!(RestOfCopyForgotten) => copy.rest(),

@@ -1,10 +1,10 @@
-//! Slots that go to another shard. Its primary takes them as a replica would, but nothing else. When it has nearly
-//! everything, they are closed here, and the rest is sent; when it has all, the group is asked to decide. From then on nobody
-//! answers for them until the map says who does, so there is no time in which two could; and nothing of them is sent any
-//! more: the decision may come at any time, and must not find a copy that was begun anew.
+//! The source side of a slot migration. The importing primary replicates the slots like a replica. When it has almost caught
+//! up, the source closes the slots and sends the rest. When it has everything, the source asks the Raft group to commit. From
+//! then on neither side serves the slots until the map names the owner, so they never have two. Nothing more is sent either:
+//! the commit may happen at any time, and must not find a restarted snapshot.
 //!
-//! Slots that the group was asked for are opened again only when the shard that takes them has another primary: the
-//! decision names the one before, and cannot come any more.
+//! After the commit request, the slots reopen only if the target gets a new primary. The request names the old primary's epoch,
+//! so it can no longer succeed.
 
 use std::time::Duration;
 
@@ -13,30 +13,30 @@ use super::{Data, Effect};
 use crate::cluster::map::{Id, Map, Shard};
 use crate::slot::Slots;
 
-/// See the module.
+/// The state of an outgoing slot migration.
 #[derive(Debug)]
 pub(super) struct Giver {
     gift: u64,
     to: Follower,
     to_epoch: u64,
     closed: bool,
-    /// When the group was asked last.
+    /// When the commit was last requested.
     asked: Option<Duration>,
 }
 
-/// What is to be done next.
+/// What the node has to do next for the migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// Nothing but sending.
     None,
-    /// The slots are closed: the engine must know.
+    /// The slots were closed: update the engine.
     Close,
-    /// The group is to decide; the primary of this epoch has everything.
+    /// Request the commit. The importing primary of this epoch has all the data.
     Decide { to_epoch: u64 },
 }
 
 impl Giver {
-    /// Whoever asks gets them, if the map names it. One that asked before is served already.
+    /// Starts or restarts the transfer, if the map names the sender as the importer. Stale requests are ignored.
     pub fn asked(
         before: Option<Self>,
         place: &Shard,
@@ -61,12 +61,12 @@ impl Giver {
         })
     }
 
-    /// Whether it gives this to the primary of this epoch.
+    /// Whether this is the given migration, to the primary of the given epoch.
     pub fn gives(&self, gift: u64, to_epoch: u64) -> bool {
         (self.gift, self.to_epoch) == (gift, to_epoch)
     }
 
-    /// Whether the slots may be the other's already.
+    /// Whether the target may already own the slots.
     fn is_decided(&self) -> bool {
         self.asked.is_some()
     }
@@ -77,7 +77,7 @@ impl Giver {
         }
     }
 
-    /// Whether the slots are answered for by nobody.
+    /// Whether the source has stopped serving the slots.
     pub fn is_closed(&self) -> bool {
         self.closed
     }
@@ -108,7 +108,7 @@ impl Giver {
     }
 }
 
-/// What a shard's primary answers for.
+/// The slots that a primary serves: its shard's, except those closed for migration.
 pub(super) fn open(place: &Shard, giver: Option<&Giver>) -> Slots {
     let mut slots = place.slots.clone();
     let gift = place.gives.as_ref();

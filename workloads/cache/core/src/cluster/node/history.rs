@@ -1,16 +1,16 @@
-//! What a member knows of its shard's history.
+//! A node's position in its shard's replication stream.
 
 use super::backlog::Backlog;
 use crate::cluster::bus::Position;
 
-/// What of a shard's history is here.
+/// The local part of the replication stream.
 #[derive(Debug)]
 pub(super) struct History {
-    /// Whose history it is: see [`Position`].
+    /// The epoch of the primary that the stream comes from: see [`Position`].
     pub epoch: u64,
-    /// Whether all that comes before the backlog's end is in the data.
+    /// Whether the keyspace reflects the stream up to the backlog's end. False during a snapshot.
     pub whole: bool,
-    /// Its latest part.
+    /// The tail of the stream.
     pub backlog: Backlog,
 }
 

@@ -1,4 +1,4 @@
-//! What a primary does at the end of a round.
+//! The primary's work at the end of an event-loop round.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::cluster::bus::Ask;
 use crate::planted::planted;
 
 impl Node {
-    /// Feeds those who follow and those who take, and asks for what the group has to decide.
+    /// Sends to replicas and the importing primary, and requests in-sync updates and migration commits.
     pub(super) fn lead(
         &mut self,
         shard: u32,

@@ -1,9 +1,9 @@
-//! Ending without anybody's loss: a primary waits until its replicas have everything, and gives its epoch up, so that
-//! another is appointed at once; a replica says that nobody need wait for it. A primary that shall hold its shard no more,
-//! or is asked to give way, does the same, and lives on.
+//! Graceful shutdown and planned failover. A primary waits until its replicas have caught up and then resigns, so that the
+//! failover is immediate. A replica tells its primary not to wait for it. A primary that the layout no longer needs, or that
+//! is asked to step down, resigns in the same way but keeps running.
 //!
-//! An epoch that was given up is never taken back: another may have been appointed in the same moment, and leases that were
-//! granted before may still be on their way. Where nobody else can take the shard its primary gets a new epoch.
+//! A resignation is final for its epoch: a replica may already be promoted, and earlier lease grants may still be in flight.
+//! If there is no other candidate, the same primary gets a new epoch.
 
 use std::time::Duration;
 
@@ -12,24 +12,24 @@ use crate::cluster::bus::{Ask, Message, Stream};
 use crate::cluster::map::Role;
 use crate::cluster::settings::Acknowledge;
 
-/// How far it is.
+/// The progress of a shutdown or planned failover. Each `Duration` is its start time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) enum Leaving {
-    /// It stays.
+    /// None is in progress.
     #[default]
     Not,
-    /// Since when; it takes no more writes.
+    /// Writes are paused while the replicas catch up.
     Begun(Duration),
-    /// Its replicas have everything: replies may still leave in this round.
+    /// The replicas have caught up. Replies may still be sent in this round.
     Ready(Duration),
-    /// It answers nobody any more.
+    /// The primary has stopped serving.
     Resigned(Duration),
-    /// Nothing rests on it.
+    /// The process can exit.
     Done,
 }
 
 impl Leaving {
-    /// It begins, or has as much time as if it did; what was given up stays that.
+    /// Starts the handover, or restarts its timeout. A resignation stays in force.
     pub fn begin(&mut self, now: Duration) {
         *self = match self {
             Leaving::Resigned(_) => Leaving::Resigned(now),
@@ -41,7 +41,7 @@ impl Leaving {
         !matches!(self, Leaving::Not)
     }
 
-    /// Since when it is at it.
+    /// The start time, while in progress.
     pub fn since(self) -> Option<Duration> {
         match self {
             Leaving::Begun(since) | Leaving::Ready(since) | Leaving::Resigned(since) => Some(since),
@@ -55,7 +55,7 @@ impl Leaving {
 }
 
 impl Node {
-    /// Whether it is a primary, and those who shall hold its shard do so without it.
+    /// Whether this is a primary whose shard has all its final members without it.
     fn is_relieved(&self) -> bool {
         let shall_go = self.primary.is_some() && !self.map.layout.keeps(&self.id.name);
         let place = self.place().filter(|_| shall_go);

@@ -1,4 +1,4 @@
-//! A process that holds keys: what it is, whether it may answer, and how its writes reach its replicas.
+//! A data node: its role, its lease, and the replication of its writes.
 
 mod backlog;
 mod data;
@@ -35,61 +35,61 @@ use super::map::{Contact, Id, Map, Name, Role, Shard};
 use super::settings::{Acknowledge, Settings};
 use crate::planted::planted;
 
-/// What happens to a node.
+/// An input to the node.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Its deadline has come.
+    /// The deadline has passed.
     Tick,
-    /// Somebody sent this.
+    /// A bus message.
     Message {
-        /// Who.
+        /// The sender.
         from: Id,
-        /// What.
+        /// The message.
         message: Message,
     },
     /// The connection to this node broke, or none could be opened.
     Lost(Name),
-    /// The process shall end: what it has to do is handed over first.
+    /// Start a graceful shutdown.
     Leave,
-    /// If it is a primary, a replica shall be that in its place.
+    /// Fail over to a replica, if this is a primary.
     GiveWay,
 }
 
-/// What a node wants done.
+/// An action for the node's driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// This is to be sent.
+    /// Send a message.
     Send {
-        /// To the node of this name, whichever process it is.
+        /// The receiving node, in whichever incarnation.
         to: Name,
-        /// What.
+        /// The message.
         message: Message,
     },
-    /// It is something else now.
+    /// The node has a new role.
     Role(Role),
-    /// Nothing rests on this process any more.
+    /// The process can exit.
     Left,
-    /// This process must end at once, and another begin in its place.
+    /// The process must exit immediately and be restarted.
     End(&'static str),
 }
 
-/// Where a request is answered.
+/// Where a slot is served.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route<'a> {
-    /// Here.
+    /// On this node.
     Here,
-    /// There.
+    /// On another node.
     Moved(&'a Contact),
-    /// Here or there, in a moment: it is being handed over.
+    /// The slot is closed for the last step of a migration.
     Later,
-    /// Nowhere now.
+    /// The slot has no primary.
     Down,
 }
 
-/// Why a request is not even tried. The text is Redis' error.
+/// Why a request is rejected before execution. The text is the Redis error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Another may be the primary by now.
+    /// Another node may be the primary by now.
     #[error("CLUSTERDOWN The primary has no lease")]
     NoLease,
     /// No replica in sync would acknowledge it.
@@ -97,38 +97,38 @@ pub enum Refusal {
     NoReplicas,
 }
 
-/// Why nobody can tell how many replicas have a write. The text is Redis' error.
+/// Why `WAIT` cannot count replicas. The text is the Redis error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Uncounted {
-    /// Nobody replicates what is written here.
+    /// This node is not a primary.
     #[error("ERR WAIT cannot be used with replica instances.")]
     Follows,
-    /// What was written may be lost since.
+    /// A failover may have lost the write.
     #[error(
         "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
     )]
     AnotherEpoch,
 }
 
-/// What a reply rests on; the default is nothing.
+/// The epoch and replication offset that a reply depends on. The default has no dependency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Barrier {
     epoch: u64,
     offset: u64,
 }
 
-/// What becomes of a reply.
+/// Whether a held reply may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It may leave.
+    /// Send it now.
     Go,
-    /// It may leave later, or never.
+    /// Check again later.
     Wait,
-    /// What it rests on may be lost: nobody may see it.
+    /// Never send it: the state that it reflects may be lost.
     Gone,
 }
 
-/// See the module.
+/// The node's state machine. It does no I/O.
 #[derive(Debug)]
 pub struct Node {
     id: Id,
@@ -137,24 +137,23 @@ pub struct Node {
     map: Arc<Map>,
     asking: Asking,
     role: Role,
-    /// Until when it may answer as the primary that it is.
+    /// When the primary's lease expires.
     lease: Option<Duration>,
     history: History,
-    /// While it is one.
+    /// Set while this node is a primary.
     primary: Option<Primary>,
     replica: Replica,
     giver: Option<Giver>,
     taker: Taker,
     leaving: Leaving,
     failures: FailureReport,
-    /// Until when it tries to give way, as it was asked to: it takes no writes meanwhile.
+    /// The deadline of a requested step-down. Writes are paused until then.
     yields_until: Duration,
-    /// The process is to end.
     ends: bool,
 }
 
 impl Node {
-    /// A process that has just begun, and holds nothing.
+    /// Creates an idle node.
     pub fn new(id: Id, contact: Contact, settings: Settings, now: Duration) -> Self {
         Self {
             map: Arc::default(),
@@ -176,7 +175,7 @@ impl Node {
         }
     }
 
-    /// Takes something in.
+    /// Handles one input.
     pub fn step(
         &mut self,
         input: Input,
@@ -220,7 +219,7 @@ impl Node {
                         return;
                     };
                     if taken.is_err() {
-                        out.push(Effect::End("it cannot apply what a primary wrote"));
+                        out.push(Effect::End("cannot apply the primary's replication stream"));
                     }
                     if self.history.whole != was_whole {
                         self.serve(data);
@@ -231,12 +230,12 @@ impl Node {
         }
     }
 
-    /// Ends a round: after all inputs, and all commands that were executed.
+    /// Ends an event-loop round. Call it after all inputs and commands of the round.
     pub fn flush(&mut self, now: Duration, data: &mut Data<'_>, out: &mut Vec<Effect>) {
-        // In the backlog, and on its way to each replica; before that in the journal.
+        // A write is copied from the journal into the backlog and into each replica's send buffer.
         let replicas = self.map.layout.replicas.max(1);
         data.engine.expect_copies(1 + replicas as usize);
-        // Slots that came from another shard have taken room.
+        // Imported slots may have exceeded the memory limit.
         data.engine.settle();
         self.take_journal(data);
         self.history.backlog.seal();
@@ -259,10 +258,10 @@ impl Node {
         self.renew(now, out);
     }
 
-    /// When it wants to be called, at the latest.
+    /// The latest time for the next [`Input::Tick`].
     pub fn deadline(&self) -> Duration {
         match self.leaving {
-            // Its clients wait for who comes next.
+            // Clients are waiting for the new primary.
             Leaving::Ready(_) => Duration::ZERO,
             _ => self.asking.next(),
         }
@@ -307,7 +306,7 @@ impl Node {
         }
     }
 
-    /// What replicas say to their primary.
+    /// Handles a message from a replica or an importing primary.
     fn followed(&mut self, from: &Id, stream: Stream, now: Duration, data: &mut Data<'_>) {
         let (Some(primary), Some(place)) = (&mut self.primary, self.role.shard(&self.map)) else {
             return;
@@ -340,7 +339,7 @@ impl Node {
                 let before = self.giver.take();
                 let asked = (from, ask, gift, to_epoch);
                 self.giver = Giver::asked(before, place, &self.map, asked, now);
-                // Closed slots are open again where all is sent anew.
+                // A restarted transfer reopens the closed slots.
                 self.serve(data);
             }
             Stream::Bye { epoch } if epoch == place.epoch => primary.lost(&from.name),
@@ -369,9 +368,9 @@ impl Node {
     }
 }
 
-/// What the commands of clients ask.
+/// The interface for client commands.
 impl Node {
-    /// Where requests for a slot are answered.
+    /// Where a slot is served.
     pub fn route(&self, slot: u16) -> Route<'_> {
         let mut places = self.map.shards.iter();
         let place = places.find(|place| place.slots.contains(slot));
@@ -391,11 +390,10 @@ impl Node {
         }
     }
 
-    /// Whether a request for keys, which writes or does not, may be executed now. Who is no primary leaves it to the engine
-    /// to say so.
+    /// Checks whether a request with keys may run now. On a non-primary it passes, and the engine redirects it.
     ///
     /// # Errors
-    /// Why not.
+    /// The primary has no lease, or a write has no in-sync replica.
     pub fn admits(&self, writes: bool, now: Duration) -> Result<(), Refusal> {
         let Some(primary) = &self.primary else {
             return Ok(());
@@ -438,7 +436,7 @@ impl Node {
         self.map.layout.replicas > 0 && !is_copied
     }
 
-    /// Whether writes are to wait, since half of the backlog is not sent yet: more would leave a replica behind that is well.
+    /// Whether writes must wait because half of the backlog is unsent. More writes would push a healthy replica out of it.
     pub fn is_ahead(&self, now: Duration) -> bool {
         let half = self.offset().saturating_sub(self.settings.backlog / 2);
         self.primary
@@ -446,8 +444,8 @@ impl Node {
             .is_some_and(|primary| primary.owes(half, now))
     }
 
-    /// A command was executed: takes over what it wrote, and says what its reply rests on. That is the lease, and of
-    /// what was written its own: a reader may see what is not acknowledged yet.
+    /// Moves a command's writes to the backlog, and returns its reply's barrier. A reply depends on the lease and on the
+    /// command's own writes only, so a reader may see unacknowledged writes.
     pub fn executed(&mut self, data: &mut Data<'_>) -> Barrier {
         let wrote = self.take_journal(data);
         match self.role {
@@ -459,7 +457,7 @@ impl Node {
         }
     }
 
-    /// What the engine did by itself belongs to the history too.
+    /// Moves the journal to the backlog, including expiries and evictions. Returns whether anything was appended.
     pub(super) fn take_journal(&mut self, data: &mut Data<'_>) -> bool {
         let journal = data.engine.journal();
         let wrote = self.primary.is_some() && !journal.bytes().is_empty();
@@ -471,7 +469,7 @@ impl Node {
         wrote
     }
 
-    /// What becomes of a reply: to be asked when it could leave, never earlier.
+    /// Whether a reply may be sent. Call it immediately before sending, never earlier.
     pub fn verdict(&self, barrier: Barrier, now: Duration) -> Verdict {
         if barrier == Barrier::default() {
             return Verdict::Go;
@@ -488,15 +486,15 @@ impl Node {
         }
     }
 
-    /// How many replicas that are there have written what a reply rests on.
+    /// The number of healthy replicas that have acknowledged a barrier, for `WAIT`.
     ///
     /// # Errors
-    /// Nobody can tell.
+    /// This node is not the primary of the barrier's epoch.
     pub fn written_by(&self, wrote: Barrier, now: Duration) -> Result<usize, Uncounted> {
         let Some((primary, place)) = self.primary.as_ref().zip(self.place()) else {
             return Err(Uncounted::Follows);
         };
-        // An offset means nothing in another primary's history.
+        // Offsets of different epochs are not comparable.
         if wrote != Barrier::default() && wrote.epoch != place.epoch {
             return Err(Uncounted::AnotherEpoch);
         }
@@ -507,17 +505,17 @@ impl Node {
         self.lease.is_some_and(|until| now < until)
     }
 
-    /// Who it is.
+    /// This process's id.
     pub fn id(&self) -> &Id {
         &self.id
     }
 
-    /// What it is.
+    /// The current role.
     pub fn role(&self) -> Role {
         self.role
     }
 
-    /// The latest map that it has.
+    /// The latest known map.
     pub fn map(&self) -> &Arc<Map> {
         &self.map
     }
@@ -527,26 +525,26 @@ impl Node {
         self.role.shard(&self.map)
     }
 
-    /// How many bytes of its shard's history it has seen.
+    /// The replication offset.
     pub fn offset(&self) -> u64 {
         self.history.backlog.end()
     }
 
-    /// Whether its data is all of what its offset says: false in the middle of a full synchronisation.
+    /// Whether the keyspace matches the offset. False during a full resync.
     pub fn is_whole(&self) -> bool {
         self.history.whole
     }
 
-    /// The replicas that follow it, and what each has acknowledged.
+    /// The connected replicas, with their acknowledged offsets.
     pub fn replicas(&self) -> impl Iterator<Item = (&Name, u64)> {
         self.primary.iter().flat_map(Primary::replicas)
     }
 
-    /// The bytes that it holds for replicas that come back: part of the budget.
+    /// The memory used for replication. It counts against the budget.
     pub fn held(&self) -> u64 {
         let held = self.history.backlog.held();
         let on_way = self.primary.as_ref().map_or(0, Primary::on_way);
-        // Up to as much again goes to the holes that pieces leave in the allocator, and to the copies that are on their way.
+        // Allow as much again for allocator fragmentation and for copies in flight.
         held + held.min(self.settings.backlog).max(on_way as u64)
     }
 }

@@ -1,8 +1,8 @@
-//! A primary and its replicas: who holds what, and which writes may be acknowledged.
+//! The primary's view of its replicas: the in-sync set, and which writes may be acknowledged.
 //!
-//! With `acknowledge: replica` a write is acknowledged when **all that may be promoted** hold it. Those are whom the map
-//! lists in sync; as the primary may not know the latest map, it counts everybody whom it ever proposed on the revision
-//! that it knows. So whoever is promoted holds everything that was acknowledged, whichever proposals came through.
+//! With `acknowledge: replica` a write is acknowledged when **every failover candidate** has it. The candidates are the map's
+//! in-sync set. The primary's map may be stale, so it also counts every replica that it has proposed on the revision it knows.
+//! A promoted replica therefore has all acknowledged writes, whichever proposals were applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,22 +15,22 @@ use crate::cluster::map::{Id, Map, Name, Shard};
 use crate::cluster::settings::{Acknowledge, Settings};
 use crate::planted::planted;
 
-/// See the module.
+/// The state of a node while it is a primary.
 #[derive(Debug)]
 pub(super) struct Primary {
     silence: Duration,
     renew_every: Duration,
     replicated: bool,
     since: Duration,
-    /// Where it took the history over.
+    /// The position at which it was promoted.
     before: Option<Position>,
-    /// The others that the map lists in sync.
+    /// The replicas in the map's in-sync set.
     in_sync: BTreeSet<Id>,
-    /// These, and all that were proposed since.
+    /// The replicas that must acknowledge a write: `in_sync`, and all proposed since.
     must: BTreeSet<Id>,
     revision: u64,
     proposed: Option<(BTreeMap<Name, u64>, Duration)>,
-    /// Everything before is acknowledged, and will be for good.
+    /// Writes before this offset may be acknowledged. It never decreases.
     released: u64,
     followers: BTreeMap<Name, Follower>,
 }
@@ -52,7 +52,7 @@ impl Primary {
         }
     }
 
-    /// Takes in who is in sync by a newer map.
+    /// Adopts the in-sync set of a newer map.
     pub fn learn(&mut self, place: &Shard, me: &Id) {
         if place.revision == self.revision {
             return;
@@ -64,7 +64,7 @@ impl Primary {
         self.proposed = None;
     }
 
-    /// A replica asks to be fed.
+    /// Starts a stream to a replica, with a partial resync if possible.
     pub fn followed(
         &mut self,
         id: &Id,
@@ -82,7 +82,7 @@ impl Primary {
         self.followers.insert(id.name.clone(), follower);
     }
 
-    /// Whether a replica's data is a beginning of the history here.
+    /// Whether a replica's data is a prefix of this stream, and can be caught up without a full resync.
     fn continues(&self, position: Position, history: &History) -> bool {
         let Position { epoch, offset } = position;
         let end = history.backlog.end();
@@ -100,23 +100,23 @@ impl Primary {
         }
     }
 
-    /// Nobody need wait for it before it follows again.
+    /// Marks a replica as disconnected until its next `Psync`.
     pub fn lost(&mut self, name: &Name) {
         if let Some(follower) = self.followers.get_mut(name) {
             follower.heard = None;
         }
     }
 
-    /// Sends replicas what they lack.
+    /// Sends each replica what it is missing.
     pub fn feed(&mut self, source: &Source<'_>, data: &mut Data<'_>, out: &mut Vec<Effect>) {
         for follower in self.followers.values_mut() {
-            // One that may be promoted must not lose what it has.
+            // A failover candidate must not discard its data.
             let spared = self.must.contains(&follower.id);
             follower.feed(source, data, spared, out);
         }
     }
 
-    /// Who shall be in sync, if it is to be asked for now.
+    /// The in-sync set to propose, if a proposal is due.
     pub fn propose(
         &mut self,
         me: &Id,
@@ -127,8 +127,8 @@ impl Primary {
         let mut wish: BTreeSet<Id> = self.kept(map, place, now).cloned().collect();
         wish.extend(self.joining(map, place, now).cloned());
         if self.replicated && wish.is_empty() {
-            // The last ones stay, however silent: they hold all that was acknowledged. Nothing more is, until they
-            // are back.
+            // The last replicas stay in sync even if silent: they have all acknowledged writes. No more writes are
+            // acknowledged until they return.
             let last = self.in_sync.iter();
             wish.extend(
                 last.filter(|id| map.knows(id) && !self.is_parted(id))
@@ -139,7 +139,7 @@ impl Primary {
         let in_sync: BTreeMap<_, _> = in_sync
             .map(|id| (id.name.clone(), id.incarnation))
             .collect();
-        // Somebody who was proposed, and is not wanted any more, would be waited for until the map has another revision.
+        // A replica that was proposed and then dropped is waited for until the revision changes.
         let waits_for_others = self.must.len() > self.in_sync.len();
         if in_sync == place.in_sync && !waits_for_others {
             return None;
@@ -155,7 +155,7 @@ impl Primary {
         Some(in_sync)
     }
 
-    /// Those in sync that follow, or may not have had the time to.
+    /// The in-sync replicas that are healthy, or have not had time to connect.
     fn kept(&self, map: &Map, place: &Shard, now: Duration) -> impl Iterator<Item = &Id> {
         let new = self.is_new(now);
         self.in_sync.iter().filter(move |id| {
@@ -168,7 +168,7 @@ impl Primary {
         })
     }
 
-    /// Those that hold everything that was acknowledged, and are not in sync yet.
+    /// The healthy replicas that have caught up, and so may join the in-sync set.
     fn joining(&self, map: &Map, place: &Shard, now: Duration) -> impl Iterator<Item = &Id> {
         let followers = self.followers.values().filter(move |follower| {
             let belongs = map.knows(&follower.id) && place.members.contains(&follower.id.name);
@@ -178,7 +178,7 @@ impl Primary {
         followers.map(|follower| &follower.id)
     }
 
-    /// Whether it cannot go on from where it is.
+    /// Whether a replica cannot continue from its position.
     fn is_parted(&self, id: &Id) -> bool {
         self.follower(id)
             .is_some_and(|follower| follower.holds().is_none())
@@ -188,7 +188,7 @@ impl Primary {
         self.followers.get(&id.name).filter(|known| known.id == *id)
     }
 
-    /// Looks what may be acknowledged by now.
+    /// Advances `committed` to the lowest offset that the required replicas have acknowledged.
     pub fn settle(&mut self) {
         if self.in_sync.is_empty() {
             return;
@@ -206,7 +206,7 @@ impl Primary {
         self.released
     }
 
-    /// Up to where all that may be promoted hold the history.
+    /// The offset that every failover candidate has.
     pub fn safe(&self, end: u64) -> u64 {
         match self.in_sync.is_empty() && !self.replicated {
             true => end,
@@ -224,19 +224,19 @@ impl Primary {
         !self.in_sync.is_empty()
     }
 
-    /// Whether somebody who could be promoted follows.
+    /// Whether an in-sync replica is healthy.
     pub fn is_followed(&self, now: Duration) -> bool {
         let mut followers = self.in_sync.iter().filter_map(|id| self.follower(id));
         followers.any(|follower| follower.is_well(now, self.silence))
     }
 
-    /// Whether all in sync hold everything before an offset.
+    /// Whether all in-sync replicas have acknowledged an offset.
     pub fn is_held(&self, end: u64) -> bool {
         let held = |id: &Id| self.follower(id).and_then(Follower::holds) >= Some(end);
         self.in_sync.iter().all(held)
     }
 
-    /// How many replicas hold everything before an offset, and are there: the memory of others may be lost.
+    /// The number of healthy replicas that have acknowledged an offset. Silent ones may have lost their memory.
     pub fn count_holding(&self, end: u64, now: Duration) -> usize {
         let holds = |follower: &&Follower| {
             follower.is_well(now, self.silence) && follower.holds() >= Some(end)
@@ -244,13 +244,13 @@ impl Primary {
         self.followers.values().filter(holds).count()
     }
 
-    /// Whether a replica that goes on was not sent everything before an offset.
+    /// Whether a healthy replica has not been sent everything before an offset.
     pub fn owes(&self, end: u64, now: Duration) -> bool {
         let mut followers = self.followers.values();
         followers.any(|follower| follower.sent() < end && follower.is_well(now, self.silence))
     }
 
-    /// The bytes that were sent, and are not acknowledged.
+    /// The unacknowledged bytes of all replicas.
     pub fn on_way(&self) -> usize {
         self.followers.values().map(Follower::on_way).sum()
     }

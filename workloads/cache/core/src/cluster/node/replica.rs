@@ -1,5 +1,5 @@
-//! Following a primary: its pieces are taken in one after the other, and where one is missing it is asked anew. Each
-//! asking has a number of its own, so that what belongs to an earlier one, or to an earlier primary, is passed over.
+//! The replica's side of replication. It applies messages in sequence, and sends a new `Psync` after a gap. Each `Psync` has
+//! its own stream id, so messages of an earlier stream or primary are ignored.
 
 use std::time::Duration;
 
@@ -11,27 +11,27 @@ use crate::cluster::map::Name;
 use crate::cluster::settings::Settings;
 use crate::planted::planted;
 
-/// See the module.
+/// The state of the stream from the primary.
 #[derive(Debug, Default)]
 pub(super) struct Replica {
-    /// Whom it asked.
+    /// The recipient of the latest `Psync`.
     primary: Option<Name>,
     epoch: u64,
     ask: u64,
     next: u64,
-    /// When it asked, or heard from its primary, last; `None`: it is to ask now.
+    /// The time of the latest `Psync` or message from the primary. `None` triggers a `Psync`.
     heard: Option<Duration>,
     answers: bool,
 }
 
 impl Replica {
-    /// Follows another primary from now on.
+    /// Switches to the primary of this epoch.
     pub fn begin(&mut self, epoch: u64) {
         self.stop();
         self.epoch = epoch;
     }
 
-    /// Follows nobody.
+    /// Abandons the current stream.
     pub fn stop(&mut self) {
         self.ask += 1;
         self.next = 0;
@@ -39,14 +39,14 @@ impl Replica {
         self.answers = false;
     }
 
-    /// It asks anew at once, if this is its primary; where that has not answered yet, later.
+    /// Resyncs immediately if the primary disconnected. If it has not responded yet, the retry waits for the timeout.
     pub fn lost(&mut self, name: &Name) {
         if self.primary.as_ref() == Some(name) && self.next > 0 {
             self.stop();
         }
     }
 
-    /// Whether a piece is the next one.
+    /// Whether a message is the next in the stream.
     pub fn expects(&mut self, epoch: u64, ask: u64, number: u64, now: Duration) -> bool {
         if (epoch, ask) != (self.epoch, self.ask) {
             return planted!(OlderEpochTaken) && epoch < self.epoch;
@@ -54,13 +54,13 @@ impl Replica {
         self.heard = Some(now);
         self.answers = true;
         if number > self.next {
-            // Some are lost: what follows cannot be used.
+            // A gap: the rest of this stream is unusable.
             self.stop();
         }
         number == self.next
     }
 
-    /// Takes the next piece in.
+    /// Applies the next message.
     pub fn take(
         &mut self,
         piece: Piece,
@@ -92,7 +92,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Acknowledges what came in this round, or asks for more where nothing comes.
+    /// Acknowledges this round's messages, or sends a new `Psync` if the stream is silent.
     pub fn speak(
         &mut self,
         primary: &Name,

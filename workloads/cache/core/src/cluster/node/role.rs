@@ -1,4 +1,4 @@
-//! Becoming what the map says.
+//! Role changes: applies a new cluster map to the node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::cluster::map::{Map, Role, Shard};
 use crate::slot::Slots;
 
 impl Node {
-    /// Takes a newer map in.
+    /// Adopts a newer map.
     pub(super) fn learn(
         &mut self,
         map: Arc<Map>,
@@ -23,9 +23,9 @@ impl Node {
             return;
         }
         if self.map.knows(&self.id) && !map.knows(&self.id) {
-            out.push(Effect::End("another process has its name, or nobody"));
+            out.push(Effect::End("this process was replaced or removed in the cluster map"));
         }
-        // What it did until now belongs to what it was.
+        // The writes so far belong to the old role.
         self.take_journal(data);
         self.history.backlog.seal();
         let mut gone = self
@@ -37,7 +37,7 @@ impl Node {
             self.turn(role, now, data);
             self.asking.hurry();
             out.push(Effect::Role(role));
-            // What the primary before took from another shard, as far as it came.
+            // Also drop whatever the previous primary had partly imported.
             gone = Slots::all();
         }
         self.exchange();
@@ -51,14 +51,14 @@ impl Node {
         }
     }
 
-    /// Tells the engine what it answers for: in the middle of a copy for nothing.
+    /// Tells the engine which slots to serve: none during a snapshot.
     pub(super) fn serve(&self, data: &mut Data<'_>) {
         let place = self.place().filter(|_| self.history.whole);
         let slots = place.map_or_else(Slots::none, |place| giver::open(place, self.giver.as_ref()));
         data.serve(self.role, &slots);
     }
 
-    /// Whom it gives slots to, and whom it takes some from.
+    /// Updates the importing and migrating state from the map.
     fn exchange(&mut self) {
         let number = self.primary.as_ref().and(self.role.number());
         let gives = |place: &&Shard| place.gives.as_ref().map(|gift| gift.to) == number;

@@ -1,4 +1,4 @@
-//! Whom a node asks, and when: whoever reigns, or one after the other of those who might know.
+//! Controller discovery: a node sends requests to the active controller, or tries the Raft members in turn.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use crate::cluster::bus::{Ask, Message};
 use crate::cluster::map::Name;
 use crate::cluster::settings::Settings;
 
-/// How soon a rumour is followed: of two who name each other neither is asked in circles.
+/// The delay before following a redirect, so that two members that name each other cause no busy loop.
 const RUMOUR: Duration = Duration::from_millis(10);
 
-/// See the module.
+/// Tracks the active controller and the time of the next renewal.
 #[derive(Debug)]
 pub(super) struct Asking {
     ruler: Option<Name>,
@@ -29,17 +29,17 @@ impl Asking {
         }
     }
 
-    /// When it is to ask next.
+    /// When the next renewal is due.
     pub fn next(&self) -> Duration {
         self.next
     }
 
-    /// It is to ask now.
+    /// Makes the next renewal due immediately.
     pub fn hurry(&mut self) {
         self.next = Duration::ZERO;
     }
 
-    /// Somebody said who reigns; nobody but the one who does says so of itself.
+    /// Records a controller's report of the active one. Only the active controller names itself.
     pub fn told(&mut self, from: &Name, ruler: Option<Name>, now: Duration) {
         let reigns = ruler.as_ref() == Some(from);
         if reigns {
@@ -54,7 +54,7 @@ impl Asking {
         }
     }
 
-    /// Whether it is time to ask; where nobody answers, another is asked.
+    /// Whether a renewal is due. Moves on to the next member if the current one is silent.
     pub fn is_due(&mut self, now: Duration, settings: &Settings) -> bool {
         if now < self.next {
             return false;
@@ -68,7 +68,7 @@ impl Asking {
         true
     }
 
-    /// Asks whoever reigns, as far as it knows.
+    /// Sends a request to the active controller, or to the current guess.
     pub fn ask(&self, ask: Ask, settings: &Settings, out: &mut Vec<Effect>) {
         let group = &settings.group;
         let guess = group.get(self.guess % group.len().max(1));

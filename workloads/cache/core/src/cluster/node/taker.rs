@@ -1,5 +1,5 @@
-//! Slots that come from another shard: their copy, and what is written to them meanwhile, become part of the history here,
-//! so that replicas have them too. They are answered for only when the map says so.
+//! The target side of a slot migration. The snapshot and concurrent writes are appended to this shard's replication stream, so
+//! its replicas get them too. The slots are served only after the map commits the migration.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -11,29 +11,29 @@ use crate::change;
 use crate::cluster::bus::{Message, Piece, Stream};
 use crate::cluster::map::Id;
 
-/// Who gives.
+/// The migrating primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Source {
     pub id: Id,
-    /// Since when it is its shard's primary.
+    /// Its epoch.
     pub epoch: u64,
-    /// Which gift it is.
+    /// The migration's id.
     pub gift: u64,
 }
 
-/// The primary of a shard that gets slots, as far as it takes them.
+/// The state of an incoming slot migration.
 #[derive(Debug, Default)]
 pub(super) struct Taker {
     from: Option<Source>,
     ask: u64,
     next: u64,
     heard: Option<Duration>,
-    /// The pieces taken in, and where the history here ended after each.
+    /// For each applied, unacknowledged message: the next sequence number and the local offset after it.
     taken: VecDeque<(u64, u64)>,
 }
 
 impl Taker {
-    /// Takes from this primary, or from nobody.
+    /// Sets or clears the primary to import from.
     pub fn follow(&mut self, from: Option<Source>) {
         if self.from != from {
             self.from = from;
@@ -48,7 +48,7 @@ impl Taker {
         self.taken.clear();
     }
 
-    /// Whether a piece is meant for it, and the next one.
+    /// Whether a message is the next in the import stream.
     pub fn expects(
         &mut self,
         id: &Id,
@@ -66,7 +66,7 @@ impl Taker {
         number == self.next
     }
 
-    /// Takes the next piece in.
+    /// Applies the next message.
     pub fn take(
         &mut self,
         piece: Piece,
@@ -82,7 +82,7 @@ impl Taker {
         Ok(())
     }
 
-    /// Acknowledges what whoever may be promoted here holds (`released`), or asks anew where nothing comes.
+    /// Acknowledges what all local failover candidates have (`committed`), or restarts the import if the stream is silent.
     pub fn speak(
         &mut self,
         to_epoch: u64,

@@ -1,4 +1,4 @@
-//! Two nodes and their engines, with the map and the clock in the test's hand.
+//! Tests of two nodes with their engines. The test controls the map and the clock.
 
 use quorate_resp::Request;
 
@@ -69,7 +69,7 @@ impl Scene {
         scene
     }
 
-    /// Both learn the map.
+    /// Sends the map to both nodes.
     fn spread(&mut self) {
         self.map.version += 1;
         let map = Arc::new(self.map.clone());
@@ -91,7 +91,7 @@ impl Scene {
         place.hear(out);
     }
 
-    /// Rounds until nobody has anything to say to the other.
+    /// Runs rounds until no replication messages remain.
     fn run(&mut self) {
         loop {
             let mut said = Vec::new();
@@ -115,7 +115,7 @@ impl Scene {
         }
     }
 
-    /// Whom the primary wants to have in sync, if it says so now.
+    /// The in-sync set that the primary proposes in this round.
     fn proposal(&mut self) -> Option<Vec<Name>> {
         let (mut out, place) = (Vec::new(), &mut self.places[0]);
         let mut data = Data {
@@ -226,7 +226,7 @@ fn who_was_proposed_and_is_gone_is_not_waited_for() {
     scene.run();
     scene.now += Duration::from_millis(500);
     assert_eq!(scene.proposal(), Some(vec!["a".into(), "b".into()]));
-    // Whether the group has heard of b, nobody knows: only another revision says that it is out.
+    // The proposal with b may or may not have been applied. Only a new revision proves that b is out.
     scene.now += LEASE;
     assert_eq!(scene.proposal(), Some(vec!["a".into()]));
 }
@@ -238,7 +238,7 @@ fn a_replica_that_comes_back_gets_what_it_lacks() {
     scene.set("1");
     scene.run();
     assert!(scene.places[1].node.is_whole());
-    // Its primary was not heard for long: it asks anew, and goes on from where it was.
+    // The stream has timed out: the replica reconnects with a partial resync.
     scene.set("2");
     scene.now += LEASE;
     scene.places[1].said.clear();

@@ -1,4 +1,4 @@
-//! A cache of 16 MiB that is full, and requests that need much for a moment.
+//! Tests of requests with large temporary memory needs against a full 16 MiB cache.
 
 use crate::engine::tests::Client;
 use crate::{Dump, Settings, Slots, change};
@@ -15,7 +15,7 @@ fn empty(journal: bool) -> Client {
     })
 }
 
-/// Sets a key to so many bytes; what the journal said of it.
+/// Sets a key to a value of this length. Returns the journal frames.
 fn set(client: &mut Client, key: &str, length: usize) -> Vec<u8> {
     let (_, out) = client.send([b"set", key.as_bytes(), &vec![b'v'; length]]);
     assert_eq!(out, b"+OK\r\n");
@@ -24,13 +24,13 @@ fn set(client: &mut Client, key: &str, length: usize) -> Vec<u8> {
     frames
 }
 
-/// Writes more than there is room for.
+/// Writes more than fits.
 fn fill(client: &mut Client, prefix: &str) -> Vec<u8> {
     let frames = (0..MEMORY / 4000).flat_map(|key| set(client, &format!("{prefix}{key}"), 4000));
     frames.collect()
 }
 
-/// A full cache with a key `a` that is asked for too often to go.
+/// A full cache with a key `a` that is too hot to be evicted.
 fn full(journal: bool, length: usize) -> (Client, Vec<u8>) {
     let mut client = empty(journal);
     let mut frames = set(&mut client, "a", length);
