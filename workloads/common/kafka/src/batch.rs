@@ -1,4 +1,4 @@
-//! Record batches (magic 2): what producers send, logs keep and consumers get, byte for byte.
+//! Record batches (magic 2). Producers, logs and consumers use the same bytes.
 //!
 //! ```text
 //! 0   base offset (8)
@@ -8,74 +8,74 @@
 //! 17  CRC-32C of what follows (4)
 //! 21  attributes (2): compression (bits 0 to 2), timestamp type (3), transactional (4), control (5)
 //! 23  offset of the last record, from the base (4)
-//! 27  base timestamp (8), newest timestamp (8)
+//! 27 base timestamp (8), max timestamp (8)
 //! 43  producer's id (8), epoch (2), first sequence number (4)
 //! 57  number of records (4)
 //! 61  records
 //! ```
-//! The checksum leaves out what a broker sets: offsets and leader epoch. Where a batch may stand, its neighbours must say.
+//! The checksum excludes the base offset and leader epoch, which the broker sets. They are validated against adjacent batches.
 
 use bytes::{Buf, BufMut};
 
 use crate::reader::Malformed;
 use crate::records::{Origin, Record, records};
 
-/// The producer's id in a batch of a producer that has none.
+/// The producer id of a non-idempotent producer.
 pub const NO_PRODUCER: i64 = -1;
 
 const MAGIC: i8 = 2;
-/// The length does not count itself and what stands before it.
+/// The bytes that the length field excludes: the base offset and the length itself.
 const UNCOUNTED: usize = 12;
 const CHECKED: usize = 21;
 pub(crate) const COMPRESSION: i16 = 0b111;
-/// The last of the codecs: zstd.
+/// The highest codec id: zstd.
 const LAST_CODEC: i16 = 4;
 const APPEND_TIME: i16 = 1 << 3;
 const TRANSACTIONAL: i16 = 1 << 4;
 const CONTROL: i16 = 1 << 5;
 
-/// Why no intact batch begins here.
+/// Why a record batch cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadBatch {
-    /// It may be one, but there are too few bytes.
-    #[error("a batch ends too early")]
+    /// The input ends before the batch does.
+    #[error("the batch is truncated")]
     Short {
-        /// That many are needed, as far as can be seen.
+        /// The bytes needed, as far as the header shows.
         needs: usize,
     },
-    /// It is of another format.
-    #[error("a batch has format {0}, and 2 is the only one that is known here")]
+    /// The magic byte is not 2.
+    #[error("the batch has magic {0}; only 2 is supported")]
     Magic(i8),
-    /// Its numbers cannot be.
-    #[error("the head of a batch makes no sense")]
+    /// A header field is out of range.
+    #[error("the batch header is invalid")]
     Head,
-    /// It was changed.
-    #[error("the checksum of a batch is wrong")]
+    /// The CRC does not match.
+    #[error("the batch checksum does not match")]
     Checksum,
 }
 
-/// What stands in front of the records.
+/// The header of a record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHead {
     /// The offset of the first record.
     pub base_offset: i64,
-    /// The bytes of the whole batch.
+    /// The size of the whole batch in bytes.
     pub length: usize,
-    /// The epoch of the leader that took it.
+    /// The epoch of the leader that appended it.
     pub leader_epoch: i32,
-    /// See the table above.
+    /// Flags: compression, timestamp type, transactional, control.
     pub attributes: i16,
     /// The offset of the last record, from the base.
     pub last_delta: i32,
-    /// What the timestamps of the records count from.
+    /// The base of the records' timestamp deltas.
     pub base_timestamp: i64,
-    /// The newest of them.
+    /// The largest record timestamp.
     pub newest_timestamp: i64,
-    /// Who sent it, or [`NO_PRODUCER`].
+    /// The producer id, or [`NO_PRODUCER`].
     pub producer: i64,
     /// The producer's epoch.
     pub producer_epoch: i16,
-    /// The producer's number for the first record.
+    /// The sequence number of the first record.
     pub first_sequence: i32,
     /// How many records there are.
     pub count: i32,
@@ -83,13 +83,13 @@ pub struct BatchHead {
 }
 
 impl BatchHead {
-    /// How long it is.
+    /// The size of the header.
     pub const BYTES: usize = 61;
 
-    /// Reads the head of the batch that begins here. Whether the rest is there, and intact, is another matter.
+    /// Parses the header at the start of `bytes`. Does not check the records or the checksum.
     ///
     /// # Errors
-    /// There is none.
+    /// The header is truncated or invalid.
     pub fn read(bytes: &[u8]) -> Result<Self, BadBatch> {
         let Some(mut rest) = bytes.get(..Self::BYTES) else {
             return Err(BadBatch::Short { needs: Self::BYTES });
@@ -120,7 +120,7 @@ impl BatchHead {
         is_one.then_some(head).ok_or(BadBatch::Head)
     }
 
-    /// The same in its place in a log.
+    /// This header with an assigned base offset and leader epoch.
     #[must_use]
     pub fn at(self, base_offset: i64, leader_epoch: i32) -> Self {
         Self {
@@ -136,7 +136,7 @@ impl BatchHead {
         self.base_offset + i64::from(self.last_delta)
     }
 
-    /// The producer's number for the last record. After the highest comes 0.
+    /// The sequence number of the last record. Sequences wrap from `i32::MAX` to 0.
     #[must_use]
     pub fn last_sequence(&self) -> i32 {
         let last = i64::from(self.first_sequence) + i64::from(self.last_delta);
@@ -149,7 +149,7 @@ impl BatchHead {
         self.attributes & COMPRESSION != 0
     }
 
-    /// The time of all its records, if a broker has said it.
+    /// The timestamp of all its records, if the timestamp type is `LogAppendTime`.
     #[must_use]
     pub fn append_time(&self) -> Option<i64> {
         (self.attributes & APPEND_TIME != 0).then_some(self.newest_timestamp)
@@ -169,13 +169,13 @@ impl BatchHead {
         self.attributes & TRANSACTIONAL != 0
     }
 
-    /// Whether it is a broker's own mark and no client's record.
+    /// Whether it is a control batch.
     #[must_use]
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL != 0
     }
 
-    /// The first bytes of the batch, up to those that no broker changes.
+    /// The encoded base offset, length and leader epoch: the prefix that a broker rewrites.
     #[must_use]
     pub fn placed(&self) -> [u8; 16] {
         let mut bytes = [0; 16];
@@ -187,20 +187,20 @@ impl BatchHead {
     }
 }
 
-/// A whole batch, whose checksum is right.
+/// A complete record batch with a valid checksum.
 #[derive(Clone, Copy, Debug)]
 pub struct Batch<'a> {
-    /// What stands in front.
+    /// The parsed header.
     pub head: BatchHead,
-    /// All of it, the head included.
+    /// The whole batch, including the header.
     pub bytes: &'a [u8],
 }
 
 impl<'a> Batch<'a> {
-    /// The batch that these bytes begin with.
+    /// Parses and verifies the first batch in `bytes`.
     ///
     /// # Errors
-    /// They do not.
+    /// The batch is truncated or corrupt.
     pub fn first(bytes: &'a [u8]) -> Result<Self, BadBatch> {
         let head = BatchHead::read(bytes)?;
         let needs = head.length;
@@ -211,7 +211,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Its records; none can be read if they are compressed.
+    /// The records of an uncompressed batch. Yields nothing for a compressed one.
     pub fn records(&self) -> impl Iterator<Item = Result<Record<'a>, Malformed>> + use<'a> {
         let readable: &[u8] = match self.head.is_compressed() {
             true => &[],
@@ -220,8 +220,8 @@ impl<'a> Batch<'a> {
         records(readable, self.head.origin())
     }
 
-    /// Whether a producer can have made it: it has as many records as it says, one offset after the other. Of compressed ones only the
-    /// codec is looked at.
+    /// Whether it is valid as producer input: the record count matches and the offsets are consecutive. For a compressed batch
+    /// only the header and codec id are checked.
     #[must_use]
     pub fn is_sound(&self) -> bool {
         let head = &self.head;
@@ -236,7 +236,7 @@ impl<'a> Batch<'a> {
         has_all && i64::from(head.count) == i64::from(head.last_delta) + 1
     }
 
-    /// The same, whose head tells this of its newest record.
+    /// A copy with this max timestamp.
     #[must_use]
     pub fn with_newest(&self, newest_timestamp: i64) -> Vec<u8> {
         self.under(&BatchHead {
@@ -245,7 +245,7 @@ impl<'a> Batch<'a> {
         })
     }
 
-    /// The same, all of whose records count as made when they were appended.
+    /// A copy with timestamp type `LogAppendTime` and this timestamp.
     #[must_use]
     pub fn appended_at(&self, newest_timestamp: i64) -> Vec<u8> {
         self.under(&BatchHead {
@@ -262,7 +262,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Writes the head of a batch whose records are there, and seals it.
+/// Writes the header in front of the records and computes the checksum.
 pub(crate) fn seal(bytes: &mut [u8], head: &BatchHead) {
     let mut rest = &mut bytes[..BatchHead::BYTES];
     rest.put_slice(&head.placed());

@@ -1,32 +1,32 @@
-//! Batches that are made here, and not by a producer.
+//! Builds record batches, for internal topics, tools and tests.
 
 use crate::batch::{BatchHead, NO_PRODUCER, seal};
 use crate::records::{put_number, put_part};
 
-/// A record to be.
+/// A record to encode.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NewRecord<'a> {
     /// Milliseconds since the epoch.
     pub timestamp: i64,
-    /// Its key.
+    /// The key.
     pub key: Option<&'a [u8]>,
-    /// Its value; none says that the key is gone.
+    /// The value; `None` is a tombstone.
     pub value: Option<&'a [u8]>,
 }
 
-/// Who sends a batch.
+/// The producer id, epoch and base sequence of a batch.
 #[derive(Clone, Copy, Debug)]
 pub struct Stamp {
     /// The producer's id.
     pub producer: i64,
     /// Its epoch.
     pub epoch: i16,
-    /// Its number for the first record.
+    /// The sequence number of the first record.
     pub sequence: i32,
 }
 
 impl Stamp {
-    /// Somebody without a name, whose batches may be there twice.
+    /// A non-idempotent producer, whose retries can duplicate records.
     pub const NONE: Self = Self {
         producer: NO_PRODUCER,
         epoch: -1,
@@ -34,7 +34,7 @@ impl Stamp {
     };
 }
 
-/// A batch of these records, not compressed, whose offsets begin at 0.
+/// Encodes an uncompressed batch with base offset 0.
 #[must_use]
 pub fn batch_of(records: &[NewRecord<'_>], stamp: Stamp) -> Vec<u8> {
     let mut bytes = vec![0; BatchHead::BYTES];

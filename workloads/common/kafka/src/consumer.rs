@@ -1,4 +1,5 @@
-//! What consumers tell each other through their group. A broker need not understand it, but people ask who reads what.
+//! The consumer protocol: subscriptions and assignments. The coordinator decodes them to report which member reads which
+//! partition.
 
 use std::collections::BTreeSet;
 
@@ -9,38 +10,38 @@ use crate::version::Version;
 use crate::writer::Writer;
 use bytes::Bytes;
 
-/// What a group of consumers says that it is for.
+/// The protocol type of consumer groups.
 pub const CONSUMERS: &str = "consumer";
-/// It lies as messages that are not flexible.
+/// The non-flexible encoding.
 const FORMAT: Version = Version::new(0, 1);
-/// So many topics and partitions are looked at.
+/// Limit on decoded topics and partitions.
 const MOST_ELEMENTS: usize = 100_000;
 
 crate::message! {
-    /// What a member wants to read.
+    /// A member's subscription.
     struct Subscription {
-        /// How the rest lies.
+        /// The schema version.
         format: i16,
         /// The topics.
         topics: Vec<String>,
     }
 
-    /// What it is to read.
+    /// A member's assignment.
     struct Share {
-        /// How the rest lies.
+        /// The schema version.
         format: i16,
         /// The partitions.
         topics: Vec<OffsetTopic>,
     }
 }
 
-/// The topics that a member wants to read, by what it told when it came; none, if that is something else.
+/// The topics of an encoded subscription; empty if it is malformed.
 #[must_use]
 pub fn subscribed(metadata: &Bytes) -> Vec<String> {
     read::<Subscription>(metadata).map_or_else(|_| Vec::new(), |told| told.topics)
 }
 
-/// The partitions that a member reads, by the part that it was given.
+/// The partitions of an encoded assignment; empty if it is malformed.
 #[must_use]
 pub fn shared(part: &Bytes) -> BTreeSet<(String, i32)> {
     let topics = read::<Share>(part).map_or_else(|_| Vec::new(), |told| told.topics);
@@ -51,13 +52,13 @@ pub fn shared(part: &Bytes) -> BTreeSet<(String, i32)> {
     partitions.collect()
 }
 
-/// What a member tells when it comes, who wants to read these topics.
+/// Encodes a subscription to these topics.
 #[must_use]
 pub fn subscription(topics: Vec<String>) -> Bytes {
     write(&Subscription { format: 0, topics })
 }
 
-/// The part of a member that is to read these partitions.
+/// Encodes an assignment of these partitions.
 #[must_use]
 pub fn share(topics: Vec<OffsetTopic>) -> Bytes {
     write(&Share { format: 0, topics })
@@ -66,12 +67,12 @@ pub fn share(topics: Vec<OffsetTopic>) -> Bytes {
 fn write(value: &impl Value) -> Bytes {
     let mut writer = Writer::default();
     value.write(&mut writer, FORMAT);
-    // What an assignor may add: nothing.
+    // No assignor user data.
     None::<Bytes>.write(&mut writer, FORMAT);
     writer.content().into()
 }
 
-/// Newer clients add to the end.
+/// Ignores trailing bytes, because newer clients append fields.
 fn read<T: Value>(bytes: &Bytes) -> Result<T, Malformed> {
     T::read(&mut Reader::new(bytes.clone(), MOST_ELEMENTS), FORMAT)
 }

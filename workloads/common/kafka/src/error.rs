@@ -1,4 +1,4 @@
-//! Kafka's error codes, as far as they are used here.
+//! The Kafka error codes that Quorate uses.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use crate::value::Value;
 use crate::version::Version;
 use crate::writer::Writer;
 
-/// What became of a request, or of a part of it.
+/// A Kafka error code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ErrorCode(pub i16);
 
@@ -29,73 +29,73 @@ macro_rules! codes {
 }
 
 codes! {
-    /// All is well.
+    /// No error.
     NONE = 0;
-    /// The log has no such offset.
+    /// The offset is outside the log.
     OFFSET_OUT_OF_RANGE = 1;
-    /// A batch does not fit its checksum.
+    /// A batch is malformed or fails its checksum.
     CORRUPT_MESSAGE = 2;
-    /// There is no such partition here.
+    /// The topic or partition does not exist.
     UNKNOWN_TOPIC_OR_PARTITION = 3;
-    /// Nobody leads the partition.
+    /// The partition has no leader.
     LEADER_NOT_AVAILABLE = 5;
-    /// Another broker leads the partition.
+    /// This broker does not lead the partition.
     NOT_LEADER_OR_FOLLOWER = 6;
-    /// It took longer than the client allows.
+    /// The request timed out.
     REQUEST_TIMED_OUT = 7;
     /// The batch is larger than the topic allows.
     MESSAGE_TOO_LARGE = 10;
-    /// What goes with an offset is too long.
+    /// The metadata of a committed offset is too long.
     OFFSET_METADATA_TOO_LARGE = 12;
-    /// What the group has said is being read.
+    /// The coordinator is still loading the group's offsets.
     COORDINATOR_LOAD_IN_PROGRESS = 14;
-    /// The group cannot be served now.
+    /// The group has no usable coordinator.
     COORDINATOR_NOT_AVAILABLE = 15;
-    /// Another broker serves the group.
+    /// Another broker coordinates the group.
     NOT_COORDINATOR = 16;
-    /// The topic's name is none.
+    /// The topic name is invalid.
     INVALID_TOPIC = 17;
-    /// Too few replicas are in sync to acknowledge anything.
+    /// The ISR is smaller than `min.insync.replicas`.
     NOT_ENOUGH_REPLICAS = 19;
     /// `acks` is none of -1, 0 and 1.
     INVALID_REQUIRED_ACKS = 21;
-    /// The group has begun anew since.
+    /// The generation id is not the current one.
     ILLEGAL_GENERATION = 22;
-    /// The member speaks no protocol that the others do.
+    /// The member has no assignor in common with the group.
     INCONSISTENT_GROUP_PROTOCOL = 23;
-    /// The group's name is none.
+    /// The group id is invalid.
     INVALID_GROUP_ID = 24;
     /// The group has no such member.
     UNKNOWN_MEMBER_ID = 25;
-    /// The session's length is not allowed.
+    /// The session timeout is out of range.
     INVALID_SESSION_TIMEOUT = 26;
-    /// The group is about to begin anew.
+    /// The group is rebalancing; the member must rejoin.
     REBALANCE_IN_PROGRESS = 27;
-    /// There is no room for more offsets.
+    /// The memory limit for committed offsets is reached.
     INVALID_COMMIT_OFFSET_SIZE = 28;
     /// A record's timestamp is outside the range that the topic allows.
     INVALID_TIMESTAMP = 32;
-    /// The version is not spoken here.
+    /// The API version is not supported.
     UNSUPPORTED_VERSION = 35;
-    /// The topic is there.
+    /// The topic already exists.
     TOPIC_ALREADY_EXISTS = 36;
-    /// The number of partitions is none.
+    /// The partition count is invalid.
     INVALID_PARTITIONS = 37;
-    /// There are not that many brokers.
+    /// The replication factor is below 1 or exceeds the number of brokers.
     INVALID_REPLICATION_FACTOR = 38;
-    /// The replicas that were asked for cannot be.
+    /// The manual replica assignment is rejected.
     INVALID_REPLICA_ASSIGNMENT = 39;
-    /// A setting is none, or has no such value.
+    /// A config name or value is invalid.
     INVALID_CONFIG = 40;
-    /// The request makes no sense.
+    /// The request is invalid.
     INVALID_REQUEST = 42;
-    /// Batches of the producer are missing before this one.
+    /// There is a gap in the idempotent producer's sequence numbers.
     OUT_OF_ORDER_SEQUENCE_NUMBER = 45;
-    /// The topic is not made for that.
+    /// The operation is not allowed on this resource.
     POLICY_VIOLATION = 44;
-    /// A newer producer has taken the place of this one.
+    /// The producer is fenced by a newer epoch.
     INVALID_PRODUCER_EPOCH = 47;
-    /// The disk failed, or what it holds is damaged.
+    /// An I/O error, or corrupt data.
     KAFKA_STORAGE_ERROR = 56;
     /// The group has members.
     NON_EMPTY_GROUP = 68;
@@ -103,25 +103,25 @@ codes! {
     GROUP_ID_NOT_FOUND = 69;
     /// There is no such fetch session.
     FETCH_SESSION_ID_NOT_FOUND = 70;
-    /// The client knows an older leader.
+    /// The client's leader epoch is older than the broker's.
     FENCED_LEADER_EPOCH = 74;
-    /// The client knows a newer leader.
+    /// The client's leader epoch is newer than the broker's.
     UNKNOWN_LEADER_EPOCH = 75;
-    /// The member shall come again by the name that it is given.
+    /// The member must rejoin with the member id in the response.
     MEMBER_ID_REQUIRED = 79;
-    /// Who keeps the partition first is away, or lacks records.
+    /// The preferred replica is fenced or not in the ISR.
     PREFERRED_LEADER_NOT_AVAILABLE = 80;
-    /// There is no room for more members.
+    /// The limit for group members is reached.
     GROUP_MAX_SIZE_REACHED = 81;
-    /// Another has taken the place of this static member.
+    /// Another member has taken this `group.instance.id`.
     FENCED_INSTANCE_ID = 82;
     /// No replica of the partition is alive.
     ELIGIBLE_LEADERS_NOT_AVAILABLE = 83;
-    /// It is as it should be.
+    /// The partition already has the leader that the election would choose.
     ELECTION_NOT_NEEDED = 84;
-    /// Members of the group read the topic.
+    /// The group is subscribed to the topic.
     GROUP_SUBSCRIBED_TO_TOPIC = 86;
-    /// A record must not be as it is.
+    /// A record fails validation.
     INVALID_RECORD = 87;
     /// No topic has this id.
     UNKNOWN_TOPIC_ID = 100;

@@ -1,4 +1,4 @@
-//! Requests and answers with what stands in front of them.
+//! Framing: request and response headers, and length-prefixed frames.
 
 use std::ops::RangeInclusive;
 
@@ -9,47 +9,47 @@ use crate::value::Value;
 use crate::version::Version;
 use crate::writer::Writer;
 
-/// An API, named by its request.
+/// A Kafka API, identified by its request type.
 pub trait Request: Value {
-    /// Its number.
+    /// The API key.
     const KEY: i16;
     /// The versions that can be read and written.
     const VERSIONS: RangeInclusive<i16>;
     /// The first flexible version; see [`Version::new`].
     const FLEXIBLE: i16;
-    /// Whether what stands in front of the answer never has tagged fields.
+    /// Whether the response header never has tagged fields.
     const IS_ANSWERED_PLAINLY: bool = false;
-    /// What answers it.
+    /// The response type.
     type Answer: Value;
 
-    /// A version of its messages.
+    /// The encoding of this API at a version number.
     #[must_use]
     fn version(number: i16) -> Version {
         Version::new(number, Self::FLEXIBLE)
     }
 }
 
-/// What stands in front of every request.
+/// The request header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHead {
-    /// The API's number.
+    /// The API key.
     pub api: i16,
-    /// The version of its messages.
+    /// The API version.
     pub version: i16,
-    /// The client's number for the request; its answer has it, too.
+    /// The correlation id, echoed in the response.
     pub correlation: i32,
-    /// What the client calls itself.
+    /// `client.id`.
     pub client: Option<String>,
 }
 
 impl RequestHead {
-    /// How it lies does not hang on the version.
+    /// These header fields are non-flexible in every API version.
     const VERSION: Version = Version::new(0, 1);
 
-    /// Takes it from the front.
+    /// Decodes the header.
     ///
     /// # Errors
-    /// That is none.
+    /// The bytes are malformed.
     pub fn read(reader: &mut Reader) -> Result<Self, Malformed> {
         Ok(Self {
             api: Value::read(reader, Self::VERSION)?,
@@ -60,18 +60,18 @@ impl RequestHead {
     }
 }
 
-/// Takes the request that follows its head. What follows it is passed over, as Kafka does: librdkafka (2.12) sends some bytes too
-/// many when it asks for all topics.
+/// Decodes the request body after the header. Trailing bytes are ignored, as in Kafka: librdkafka 2.12 sends extra bytes when it
+/// asks for all topics.
 ///
 /// # Errors
-/// That is none.
+/// The bytes are malformed.
 pub fn read_request<R: Request>(reader: &mut Reader, version: i16) -> Result<R, Malformed> {
     let version = R::version(version);
     reader.skip_tags(version)?;
     R::read(reader, version)
 }
 
-/// An answer as a whole frame.
+/// Encodes a response as a length-prefixed frame.
 #[must_use]
 pub fn answer<R: Request>(correlation: i32, version: i16, answer: &R::Answer) -> Vec<Bytes> {
     let (mut writer, version) = (Writer::default(), R::version(version));
@@ -83,7 +83,7 @@ pub fn answer<R: Request>(correlation: i32, version: i16, answer: &R::Answer) ->
     writer.frame()
 }
 
-/// A request as a whole frame.
+/// Encodes a request as a length-prefixed frame.
 #[must_use]
 pub fn call<R: Request>(correlation: i32, version: i16, client: &str, request: &R) -> Vec<Bytes> {
     let (mut writer, head) = (Writer::default(), RequestHead::VERSION);
@@ -97,10 +97,10 @@ pub fn call<R: Request>(correlation: i32, version: i16, client: &str, request: &
     writer.frame()
 }
 
-/// The answer in a frame without its length, and the number of the request that it is for.
+/// Decodes a response frame without its length prefix. Returns the correlation id and the response.
 ///
 /// # Errors
-/// That is none.
+/// The bytes are malformed.
 pub fn read_answer<R: Request>(
     reader: &mut Reader,
     version: i16,

@@ -1,11 +1,11 @@
-//! Kafka's protocol without I/O: the messages of its APIs, and the record batches that they carry.
+//! Sans-I/O codec for the Kafka protocol: API messages and record batches.
 //!
-//! Each API is a file of [`apis`], with its versions on top. A message is declared once, by [`message!`], and can be read and
-//! written, so that brokers, clients and tests share it.
+//! Each API has a file in [`apis`]. [`message!`] declares a message once for both encoding and decoding, so brokers, clients and
+//! tests share it.
 //!
-//! Nothing is allocated by a length that was read: what a frame makes its reader take is bounded by the frame itself and by the
-//! number of elements that [`Reader`] allows. (That is why `kafka-protocol` is not used: in 0.18 a request of 18 bytes makes it
-//! ask for the memory of 2^31 elements, which ends the process, before anybody is known.)
+//! The decoder never allocates from an untrusted length. Memory is bounded by the frame size and by the element limit of
+//! [`Reader`]. The `kafka-protocol` crate is not used for this reason: in 0.18 an unauthenticated 18-byte request makes it
+//! allocate 2^31 elements, which aborts the process.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod apis;

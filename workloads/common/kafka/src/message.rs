@@ -1,7 +1,7 @@
-//! How a message is declared.
+//! The macro that declares protocol messages.
 
-/// Declares messages: structures that are a [`Value`](crate::Value). `field: Type [3..] = -1` is there from version 3 on, and -1
-/// before; without a value it is the type's default.
+/// Declares structs that implement [`Value`](crate::Value). `field: Type [3..] = -1` is encoded from version 3 and is -1 in
+/// earlier versions. Without `= value` the field's default is that of its type.
 #[macro_export]
 macro_rules! message {
     (@is_in $version:ident) => { true };

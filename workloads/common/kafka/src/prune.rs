@@ -1,5 +1,5 @@
-//! Batches that lost some of their records, or all. Offsets and times of the others stay as they are, and the batch stands for the same
-//! range of offsets as before: whoever reads a log need not know that something is gone.
+//! Filters the records of a batch, for log compaction. Retained records keep their offsets and timestamps, and the batch keeps
+//! its offset range, so the log stays contiguous.
 
 use std::borrow::Cow;
 
@@ -7,28 +7,28 @@ use crate::batch::{Batch, BatchHead, COMPRESSION, NO_PRODUCER, seal};
 use crate::records::{Record, put_moved, take_record};
 use crate::unpack::unpack;
 
-/// What stands for the base of the timestamps is the time from which on deletions can go (KIP-534).
+/// Attribute flag: the base timestamp holds the delete horizon, after which tombstones may be removed (KIP-534).
 const DELETE_HORIZON: i16 = 1 << 6;
 
-/// What is left of a batch.
+/// The result of filtering a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Pruned {
-    /// All of it; or its records cannot be read, or would take more room than all did compressed.
+    /// Keep the original: nothing was removed, the records are unreadable, or the result would not be smaller.
     Whole,
-    /// This.
+    /// The rewritten batch.
     Part(Vec<u8>),
-    /// No record.
+    /// No record is retained.
     Nothing,
 }
 
 impl BatchHead {
-    /// From when on the deletions in it can go, if that was said.
+    /// The time after which the batch's tombstones may be removed, if it is set.
     #[must_use]
     pub fn delete_horizon(&self) -> Option<i64> {
         (self.attributes & DELETE_HORIZON != 0).then_some(self.base_timestamp)
     }
 
-    /// The same for all offsets up to this one, and of no producer.
+    /// This header extended to `last_offset`, without a producer.
     #[must_use]
     pub fn up_to(self, last_offset: i64) -> Self {
         Self {
@@ -40,13 +40,13 @@ impl BatchHead {
         }
     }
 
-    /// A batch with this head and no records.
+    /// An empty batch with this header.
     #[must_use]
     pub fn hollow(&self) -> Vec<u8> {
         self.with(vec![0; Self::BYTES], 0)
     }
 
-    /// A batch with this head, for which there is room in front, and these records, which are not compressed.
+    /// Completes a batch from `bytes`: space for the header, followed by `count` uncompressed records.
     fn with(&self, mut bytes: Vec<u8>, count: i32) -> Vec<u8> {
         let head = Self {
             length: bytes.len(),
@@ -60,7 +60,8 @@ impl BatchHead {
 }
 
 impl Batch<'_> {
-    /// Shows all records, compressed or not, each also as it lies. False if they cannot be read, or are more than `most` bytes.
+    /// Visits each record and its encoded bytes, decompressing if needed. Returns false if the records are malformed or
+    /// decompress to more than the limit.
     pub fn each(&self, most: usize, mut visit: impl FnMut(&Record<'_>, &[u8])) -> bool {
         let records = &self.bytes[BatchHead::BYTES..];
         let unpacked = match self.head.attributes & COMPRESSION {
@@ -81,8 +82,8 @@ impl Batch<'_> {
         true
     }
 
-    /// The batch without the records that are not wanted. Deletions that are kept can go from `horizon` on, unless the batch says
-    /// another time.
+    /// Removes the records that the predicate rejects. If a tombstone remains and the batch has no delete horizon, it gets
+    /// `horizon`.
     pub fn prune(
         &self,
         most: usize,
@@ -136,7 +137,7 @@ mod tests {
 
     const MOST: usize = 1 << 20;
 
-    /// Ten records that have their number as key, from offset 50 on.
+    /// Ten records from offset 50, keyed by their index.
     fn batch(is_compressed: bool) -> Vec<u8> {
         let keys: Vec<_> = (0..10u8).map(|key| [key]).collect();
         let records = keys.iter().map(|key| NewRecord {
@@ -178,7 +179,7 @@ mod tests {
         assert_eq!(whole.prune(MOST, 0, |_| true), Pruned::Whole);
         assert_eq!(whole.prune(MOST, 0, |_| false), Pruned::Nothing);
         let Pruned::Part(part) = whole.prune(MOST, 0, |record| record.offset % 4 == 1) else {
-            panic!("three are wanted")
+            panic!("expected a rewritten batch")
         };
         let part = Batch::first(&part).unwrap();
         let records: Vec<_> = part.records().map(Result::unwrap).collect();
@@ -202,7 +203,7 @@ mod tests {
         assert_eq!(whole.prune(MOST, 0, |one| one.offset > 50), Pruned::Whole);
         assert_eq!(whole.prune(100, 0, |_| false), Pruned::Whole, "too large");
         let Pruned::Part(part) = whole.prune(MOST, 0, |one| one.offset == 54) else {
-            panic!("one is less than ten")
+            panic!("one record is smaller than ten compressed ones")
         };
         let part = Batch::first(&part).unwrap();
         let records: Vec<_> = part.records().map(Result::unwrap).collect();
@@ -220,7 +221,7 @@ mod tests {
         let whole = Batch::first(&bytes).unwrap();
         assert_eq!(whole.head.delete_horizon(), None);
         let Pruned::Part(part) = whole.prune(MOST, 9000, |_| true) else {
-            panic!("it is to say something new")
+            panic!("the batch must get a delete horizon")
         };
         let part = Batch::first(&part).unwrap();
         assert_eq!(part.head.delete_horizon(), Some(9000));

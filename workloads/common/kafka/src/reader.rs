@@ -1,32 +1,32 @@
-//! Reading what a stranger wrote.
+//! Bounded decoding of untrusted input.
 
 use bytes::{Buf, Bytes, TryGetError};
 
 use crate::version::Version;
 
-/// Why bytes are not what they should be.
+/// Why decoding failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// They end too early.
-    #[error("it ends too early")]
+    /// The input is truncated.
+    #[error("unexpected end of input")]
     Short,
-    /// They go on behind the end.
-    #[error("something follows its end")]
+    /// Bytes remain after the message.
+    #[error("trailing bytes after the message")]
     Long,
-    /// A length is negative, or has more bits than there are.
-    #[error("a length in it is none")]
+    /// A length is negative, or a varint overflows.
+    #[error("invalid length")]
     Length,
-    /// A text is no UTF-8.
-    #[error("a text in it is no UTF-8")]
+    /// A string is not UTF-8.
+    #[error("a string is not valid UTF-8")]
     Text,
-    /// Something is null that must be there.
-    #[error("null stands where something must be")]
+    /// A non-nullable field is null.
+    #[error("a required field is null")]
     Null,
-    /// It is of a kind or a format that is not known here.
-    #[error("it is of a kind that is not known here")]
+    /// The type tag or format version is unknown.
+    #[error("unknown type or format version")]
     Kind,
-    /// There are more elements in its arrays than the reader allows.
-    #[error("it has too many elements")]
+    /// The arrays exceed the reader's element limit.
+    #[error("too many array elements")]
     Elements,
 }
 
@@ -36,7 +36,7 @@ impl From<TryGetError> for Malformed {
     }
 }
 
-/// Bytes that are taken from the front. What is taken shares their memory.
+/// A zero-copy cursor over a message.
 #[derive(Debug)]
 pub struct Reader {
     pub(crate) rest: Bytes,
@@ -44,7 +44,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// Reads a message whose arrays have at most so many elements together.
+    /// Creates a reader that allows at most `elements` array elements in total.
     #[must_use]
     pub fn new(bytes: Bytes, elements: usize) -> Self {
         Self {
@@ -53,10 +53,10 @@ impl Reader {
         }
     }
 
-    /// That nothing is left.
+    /// Checks that the input is fully consumed.
     ///
     /// # Errors
-    /// Something is.
+    /// Bytes remain.
     pub fn end(&self) -> Result<(), Malformed> {
         match self.rest.is_empty() {
             true => Ok(()),
@@ -71,14 +71,14 @@ impl Reader {
         }
     }
 
-    /// Allows so many elements less from now on.
+    /// Deducts from the element budget.
     pub(crate) fn spend(&mut self, elements: usize) -> Result<(), Malformed> {
         let left = self.elements.checked_sub(elements);
         self.elements = left.ok_or(Malformed::Elements)?;
         Ok(())
     }
 
-    /// A length, or that there is nothing. In versions that are not flexible it has two bytes, if `is_short`, or four.
+    /// Reads a length; `None` is null. In non-flexible versions it has two bytes if `is_short`, otherwise four.
     pub(crate) fn length(
         &mut self,
         version: Version,
@@ -97,10 +97,10 @@ impl Reader {
         }
     }
 
-    /// Passes over tagged fields: none of those that there are is needed here, and all may be left out.
+    /// Skips tagged fields. All are optional, and none is needed here.
     ///
     /// # Errors
-    /// They are none.
+    /// The tagged fields are malformed.
     pub fn skip_tags(&mut self, version: Version) -> Result<(), Malformed> {
         if version.is_flexible() {
             for _ in 0..self.varint()? {

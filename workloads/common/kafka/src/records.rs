@@ -1,4 +1,4 @@
-//! The records in a batch, as long as they are not compressed.
+//! Encoding and decoding of the uncompressed records in a batch.
 
 use std::iter;
 
@@ -6,25 +6,25 @@ use bytes::BufMut;
 
 use crate::reader::Malformed;
 
-/// A record as it lies in its batch. Its headers are passed over.
+/// A record that borrows from its batch. Record headers are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Record<'a> {
     /// Its offset in the log.
     pub offset: i64,
-    /// Milliseconds since the epoch, as its producer or the broker said.
+    /// Milliseconds since the Unix epoch: the create time or the log append time.
     pub timestamp: i64,
-    /// Its key.
+    /// The key.
     pub key: Option<&'a [u8]>,
-    /// Its value; none says that the key is gone.
+    /// The value; `None` is a tombstone.
     pub value: Option<&'a [u8]>,
 }
 
-/// What the records of a batch count from.
+/// The bases of a batch's offset and timestamp deltas.
 #[derive(Clone, Copy)]
 pub(crate) struct Origin {
     pub offset: i64,
     pub timestamp: i64,
-    /// It holds for all of them, whatever they say.
+    /// The log append time, which overrides every record's timestamp.
     pub append_time: Option<i64>,
 }
 
@@ -44,14 +44,14 @@ pub(crate) fn records(
     })
 }
 
-// A leader goes through every record that it takes: as calls these three were a quarter of its time.
+// The leader validates every record. Without inlining, these three functions took a quarter of its time.
 #[inline(always)]
 pub(crate) fn take_record<'a>(
     rest: &mut &'a [u8],
     origin: Origin,
 ) -> Result<Record<'a>, Malformed> {
     let mut own = take_part(rest)?.ok_or(Malformed::Null)?;
-    // Attributes, of which there are none yet.
+    // Record attributes, currently unused.
     take_byte(&mut own)?;
     let made = origin.timestamp.saturating_add(take_number(&mut own)?);
     Ok(Record {
@@ -62,7 +62,7 @@ pub(crate) fn take_record<'a>(
     })
 }
 
-/// Appends records as they lie, but with times that count from so much earlier.
+/// Copies encoded records and adds `shift` to each timestamp delta.
 pub(crate) fn put_moved(bytes: &mut Vec<u8>, mut rest: &[u8], shift: i64) -> Result<(), Malformed> {
     while !rest.is_empty() {
         let mut own = take_part(&mut rest)?.ok_or(Malformed::Null)?;
@@ -91,7 +91,7 @@ pub(crate) fn put_part(bytes: &mut Vec<u8>, part: Option<&[u8]>) {
     bytes.put_slice(part.unwrap_or_default());
 }
 
-/// Seven bits a byte, the lowest first; the sign is the lowest of all.
+/// Reads a zigzag varint.
 #[inline(always)]
 fn take_number(rest: &mut &[u8]) -> Result<i64, Malformed> {
     let mut value = 0u64;

@@ -35,7 +35,7 @@ fn records_come_back_with_their_offsets_and_times() {
         (batch.head.base_timestamp, batch.head.newest_timestamp),
         (-9, 19)
     );
-    assert_eq!(batch.head.last_sequence(), 2, "after the highest comes 0");
+    assert_eq!(batch.head.last_sequence(), 2, "the sequence wraps to 0");
     for (at, record) in (0..).zip(batch.records()) {
         let (record, text) = (record.unwrap(), at.to_string());
         assert_eq!((record.offset, record.timestamp), (at, at * 7 - 9));
@@ -65,7 +65,7 @@ fn a_batch_is_whole_or_it_is_none() {
 }
 
 proptest! {
-    /// What stands for records is read to its end, whatever it is.
+    /// Record iteration terminates on arbitrary bytes.
     #[test]
     fn no_bytes_make_it_panic(damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..9)) {
         let mut bytes = batch();
@@ -93,7 +93,7 @@ fn a_call_and_its_answer_are_frames() {
         assert_eq!((head.api, head.version, head.correlation), (1, version, 3));
         assert_eq!(head.client.as_deref(), Some("me"));
         assert_eq!(read_request(&mut reader, version), Ok(request));
-        // One part is large and stays apart, the others lie around it.
+        // The large payload is a separate chunk between two small ones.
         let records = [1, 9000, 2].map(|length| FetchedPartition {
             records: Some(Bytes::from(vec![7; length])),
             aborted: None,

@@ -1,4 +1,5 @@
-//! Compressed records, as Kafka's clients write them. Brokers store them as they came; who looks for keys must unpack them.
+//! Decompression of gzip, snappy, lz4 and zstd batches. Brokers store batches as received, and decompress only to inspect
+//! records.
 
 use std::io::Read;
 
@@ -6,12 +7,12 @@ use flate2::read::MultiGzDecoder;
 use lz4_flex::frame::FrameDecoder;
 use ruzstd::decoding::StreamingDecoder;
 
-/// What snappy-java puts in front; pieces with their lengths follow. Other clients send one piece without either.
+/// The magic of snappy-java's framing, which has length-prefixed blocks. Other clients send one raw block.
 const SNAPPY_JAVA: &[u8] = b"\x82SNAPPY\0";
-/// The same with two versions behind it.
+/// The size of the magic and the two version fields after it.
 const SNAPPY_HEAD: usize = 16;
 
-/// What was compressed by a codec; none if that is unknown here, it cannot be read, or there are more than `most` bytes.
+/// Decompresses records. Returns `None` for an unknown codec, malformed data, or output above the limit.
 pub fn unpack(codec: i16, bytes: &[u8], most: usize) -> Option<Vec<u8>> {
     match codec {
         1 => read(MultiGzDecoder::new(bytes), most),
@@ -44,7 +45,7 @@ fn snappy(bytes: &[u8], most: usize) -> Option<Vec<u8>> {
 }
 
 fn piece(bytes: &[u8], most: usize) -> Option<Vec<u8>> {
-    // It says its length first: memory for that is taken at once.
+    // The decoder allocates the declared length up front, so check it first.
     snap::raw::decompress_len(bytes)
         .ok()
         .filter(|length| *length <= most)?;

@@ -1,5 +1,4 @@
-//! How the values lie that messages are made of. Maps and sets are in no message of Kafka's, but in documents that are kept
-//! the same way.
+//! Wire encoding of field types. Kafka's messages have no maps or sets; Quorate's metadata files use them with the same encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,14 +9,14 @@ use crate::reader::{Malformed, Reader};
 use crate::version::Version;
 use crate::writer::Writer;
 
-/// What a field can hold.
+/// A type with a wire encoding.
 pub trait Value: Sized {
-    /// Takes it from the front.
+    /// Decodes a value.
     ///
     /// # Errors
-    /// That is none.
+    /// The bytes are malformed.
     fn read(reader: &mut Reader, version: Version) -> Result<Self, Malformed>;
-    /// Appends it.
+    /// Encodes the value.
     fn write(&self, writer: &mut Writer, version: Version);
 }
 
@@ -63,19 +62,19 @@ impl Value for bool {
     }
 }
 
-/// What begins with its length, and may be null where it is an [`Option`].
+/// A length-prefixed type. It is nullable when wrapped in an [`Option`].
 pub trait Counted: Sized {
-    /// Whether its length has two bytes and not four, where versions are not flexible.
+    /// Whether the length has two bytes instead of four in non-flexible versions.
     const IS_SHORT: bool = false;
     /// Its length.
     fn count(&self) -> usize;
-    /// Takes what follows the length.
+    /// Decodes the content after the length.
     ///
     /// # Errors
-    /// That is none.
+    /// The bytes are malformed.
     fn read_counted(reader: &mut Reader, version: Version, count: usize)
     -> Result<Self, Malformed>;
-    /// Appends what follows the length.
+    /// Encodes the content after the length.
     fn write_counted(&self, writer: &mut Writer, version: Version);
 }
 
@@ -149,7 +148,7 @@ impl<T: Value> Counted for Vec<T> {
         count: usize,
     ) -> Result<Self, Malformed> {
         reader.spend(count)?;
-        // Grows with what is really there.
+        // No preallocation: `count` is untrusted.
         let mut elements = Vec::new();
         for _ in 0..count {
             elements.push(T::read(reader, version)?);

@@ -1,4 +1,4 @@
-//! The version of a message: which fields it has, and how they lie.
+//! The API version of a message, which selects its fields and their encoding.
 
 use std::ops::RangeBounds;
 
@@ -19,7 +19,7 @@ impl Version {
         }
     }
 
-    /// Whether it is one of these.
+    /// Whether the version is in this range.
     #[must_use]
     pub fn is_in(self, versions: impl RangeBounds<i16>) -> bool {
         versions.contains(&self.number)

@@ -1,19 +1,19 @@
-//! Writing a message. What is large is not copied: it stays apart, and finds its place between the pieces at the end.
+//! Message encoding. Large payloads are not copied: they become separate chunks of the frame.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::version::Version;
 
-/// From this size on, to copy costs more than another piece.
+/// From this size, copying costs more than an extra chunk.
 const LARGE: usize = 4 << 10;
-/// The length that every frame begins with.
+/// The size of a frame's length prefix.
 const LENGTH: usize = 4;
 
-/// A frame that grows.
+/// A frame under construction.
 #[derive(Debug)]
 pub struct Writer {
     pub(crate) bytes: BytesMut,
-    /// What is large, and before which byte it stands.
+    /// The large payloads, each with its insert position in `bytes`.
     apart: Vec<(usize, Bytes)>,
 }
 
@@ -29,7 +29,7 @@ impl Default for Writer {
 }
 
 impl Writer {
-    /// The frame with its length in front, in pieces that follow each other.
+    /// Returns the length-prefixed frame as a sequence of chunks.
     #[must_use]
     pub fn frame(mut self) -> Vec<Bytes> {
         let apart: usize = self.apart.iter().map(|(_, large)| large.len()).sum();
@@ -38,7 +38,7 @@ impl Writer {
         self.pieces()
     }
 
-    /// What was written, without a length.
+    /// Returns the encoded bytes without a length prefix.
     #[must_use]
     pub fn content(self) -> Vec<u8> {
         let whole = self.pieces().concat();

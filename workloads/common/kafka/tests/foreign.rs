@@ -1,5 +1,4 @@
-//! What kafka-python 3 wrote (`foreign.py`) is read, and written the same again; and whatever becomes of it on the way, nobody
-//! panics.
+//! Messages encoded by kafka-python 3 (`foreign.py`) round-trip byte for byte, and mutated copies cause no panic.
 #![allow(clippy::unwrap_used)]
 
 use bytes::Bytes;
@@ -100,7 +99,7 @@ fn what_another_wrote_is_read_and_written_the_same() {
 }
 
 proptest! {
-    /// All of it, damaged anew in every case.
+    /// Each case mutates every fixture.
     #[test]
     fn no_bytes_make_it_panic(seed: u64) {
         let mut rng = fastrand::Rng::with_seed(seed);

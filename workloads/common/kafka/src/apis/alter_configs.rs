@@ -1,4 +1,4 @@
-//! AlterConfigs: all that is set for a topic, anew.
+//! AlterConfigs: replaces all configs of a topic.
 
 use std::ops::RangeInclusive;
 
@@ -14,41 +14,41 @@ impl Request for AlterConfigsRequest {
 }
 
 crate::message! {
-    /// This shall hold, and nothing else that was set.
+    /// Sets these configs and resets all others to their defaults.
     struct AlterConfigsRequest {
-        /// Topics and brokers.
+        /// The config resources.
         resources: Vec<ReplacedResource>,
-        /// Whether only to say if it could be.
+        /// Validate the request without applying it.
         only_validates: bool,
     }
 
-    /// A topic or a broker.
+    /// A config resource: a topic or a broker.
     struct ReplacedResource {
-        /// Which of them.
+        /// The resource type: topic or broker.
         kind: i8,
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its settings.
+        /// The configs.
         settings: Vec<NewSetting>,
     }
 
-    /// Done.
+    /// The response to AlterConfigs and IncrementalAlterConfigs.
     struct AlterConfigsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
-        /// Topics and brokers.
+        /// The config resources.
         resources: Vec<AlteredResource>,
     }
 
-    /// What became of it.
+    /// The result for one resource.
     struct AlteredResource {
-        /// Why it is as before.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
-        /// Which of them.
+        /// The resource type: topic or broker.
         kind: i8,
-        /// Its name.
+        /// The name.
         name: String,
     }
 }

@@ -1,5 +1,7 @@
-//! ApiVersions: what a broker speaks. A version that it does not know it answers as version 0, with an error and all that it
-//! speaks, so that a newer client can try again; for that, nothing stands between the number and the answer.
+//! ApiVersions: the APIs and versions that a broker supports.
+//!
+//! An unsupported request version gets a version 0 response with an error and the supported ranges, so that a newer client can
+//! retry. For that reason the response header never has tagged fields.
 
 use std::ops::RangeInclusive;
 
@@ -15,31 +17,31 @@ impl Request for ApiVersionsRequest {
 }
 
 crate::message! {
-    /// What do you speak?
+    /// Asks for the supported APIs.
     struct ApiVersionsRequest {
-        /// The client's library.
+        /// The name of the client library.
         software: String [3..],
-        /// Its version.
+        /// The version of the client library.
         software_version: String [3..],
     }
 
-    /// That.
+    /// The supported APIs.
     struct ApiVersionsAnswer {
-        /// What became of the request.
+        /// The error code.
         error: ErrorCode,
         /// All APIs.
         apis: Vec<ApiVersion>,
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
     }
 
-    /// An API, and which of its versions are spoken.
+    /// The supported version range of one API.
     struct ApiVersion {
-        /// Its number.
+        /// The API key.
         key: i16,
-        /// The oldest version.
+        /// The minimum version.
         oldest: i16,
-        /// The newest.
+        /// The maximum version.
         newest: i16,
     }
 }

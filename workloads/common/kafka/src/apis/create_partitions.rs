@@ -1,4 +1,4 @@
-//! CreatePartitions: topics get more of them.
+//! CreatePartitions: increases the partition count of topics.
 
 use std::ops::RangeInclusive;
 
@@ -13,47 +13,47 @@ impl Request for CreatePartitionsRequest {
 }
 
 crate::message! {
-    /// Let these have so many.
+    /// Adds partitions to topics.
     struct CreatePartitionsRequest {
         /// The topics.
         topics: Vec<GrowingTopic>,
-        /// How long the client waits.
+        /// The request timeout in milliseconds.
         timeout_ms: i32,
-        /// Whether only to say if it could be.
+        /// Validate the request without applying it.
         only_validates: bool,
     }
 
     /// A topic.
     struct GrowingTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// How many partitions it is to have.
+        /// The new total partition count.
         partitions: i32,
-        /// Which brokers keep the new ones, if the client wants to say.
+        /// Manual replica assignments for the new partitions.
         assignments: Option<Vec<GrowingAssignment>>,
     }
 
-    /// Who keeps a new partition.
+    /// The replica assignment of a new partition.
     struct GrowingAssignment {
         /// The brokers.
         brokers: Vec<i32>,
     }
 
-    /// Done.
+    /// The results per topic.
     struct CreatePartitionsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
         topics: Vec<GrownTopic>,
     }
 
-    /// What became of a topic.
+    /// The result for one topic.
     struct GrownTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Why it is as before.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
     }
 }

@@ -1,4 +1,4 @@
-//! CreateTopics.
+//! CreateTopics: creates topics with a partition count, a replication factor and configs.
 
 use std::ops::RangeInclusive;
 
@@ -13,83 +13,83 @@ impl Request for CreateTopicsRequest {
 }
 
 crate::message! {
-    /// Make these.
+    /// Creates topics.
     struct CreateTopicsRequest {
         /// The topics.
         topics: Vec<NewTopic>,
-        /// How long the client waits.
+        /// The request timeout in milliseconds.
         timeout_ms: i32,
-        /// Whether only to say if they could be made.
+        /// Validate the request without applying it.
         only_validates: bool,
     }
 
-    /// A topic to be.
+    /// A topic to create.
     struct NewTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// How many partitions it has; -1: as many as the broker thinks right.
+        /// The partition count, or -1 for the broker's default.
         partitions: i32,
-        /// How many brokers keep each; -1: as many as the broker thinks right.
+        /// The replication factor, or -1 for the broker's default.
         replicas: i16,
-        /// Which brokers keep what, if the client wants to say.
+        /// Manual replica assignments.
         assignments: Vec<NewAssignment>,
-        /// Its settings.
+        /// The configs.
         settings: Vec<NewSetting>,
     }
 
-    /// Who keeps a partition.
+    /// The replica assignment of a partition.
     struct NewAssignment {
-        /// Its number.
+        /// The partition index.
         partition: i32,
         /// The brokers.
         brokers: Vec<i32>,
     }
 
-    /// A setting.
+    /// A config entry.
     struct NewSetting {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its value; none: the default.
+        /// The value; `None` means the default.
         value: Option<String>,
     }
 
-    /// Done.
+    /// The results per topic.
     struct CreateTopicsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
         topics: Vec<CreatedTopic>,
     }
 
-    /// What became of a topic.
+    /// The result for one topic.
     struct CreatedTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its id; 0 if it was not created.
+        /// The topic id; 0 if it was not created.
         id: u128 [7..],
-        /// Why it was not made.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
-        /// How many partitions it has.
+        /// The partition count.
         partitions: i32 [5..] = -1,
-        /// How many brokers keep each.
+        /// The replication factor.
         replicas: i16 [5..] = -1,
-        /// Its settings; none: they are not told.
+        /// The effective configs; `None` if not reported.
         settings: Option<Vec<CreatedSetting>> [5..],
     }
 
-    /// A setting of a topic.
+    /// An effective config of a created topic.
     struct CreatedSetting {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its value.
+        /// The value.
         value: Option<String>,
-        /// Whether it cannot be changed.
+        /// Whether the config is read-only.
         is_read_only: bool,
-        /// Where it comes from.
+        /// The config source.
         source: i8 = -1,
-        /// Whether it is a secret.
+        /// Whether the value is sensitive.
         is_sensitive: bool,
     }
 }

@@ -1,4 +1,4 @@
-//! DeleteGroups: what is known of groups is forgotten.
+//! DeleteGroups: deletes empty consumer groups and their committed offsets.
 
 use std::ops::RangeInclusive;
 
@@ -13,25 +13,25 @@ impl Request for DeleteGroupsRequest {
 }
 
 crate::message! {
-    /// Forget these.
+    /// Deletes groups.
     struct DeleteGroupsRequest {
-        /// Their names.
+        /// The group ids.
         groups: Vec<String>,
     }
 
-    /// Done.
+    /// The results per group.
     struct DeleteGroupsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The groups.
         groups: Vec<DeletedGroup>,
     }
 
-    /// What became of a group.
+    /// The result for one group.
     struct DeletedGroup {
-        /// Its name.
+        /// The group id.
         group: String,
-        /// Why it is still there.
+        /// The error code.
         error: ErrorCode,
     }
 }

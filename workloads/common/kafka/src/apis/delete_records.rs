@@ -1,4 +1,4 @@
-//! DeleteRecords: partitions begin later.
+//! DeleteRecords: advances the log start offset of partitions.
 
 use std::ops::RangeInclusive;
 
@@ -13,33 +13,33 @@ impl Request for DeleteRecordsRequest {
 }
 
 crate::message! {
-    /// Remove what is older.
+    /// Deletes the records before an offset.
     struct DeleteRecordsRequest {
         /// The topics.
         topics: Vec<CutTopic>,
-        /// How long the client waits.
+        /// The request timeout in milliseconds.
         timeout_ms: i32,
     }
 
     /// Partitions of a topic.
     struct CutTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<CutPartition>,
     }
 
     /// A partition.
     struct CutPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// The first offset that stays; -1: none of those that can be read now does.
+        /// The new log start offset, or -1 for the high watermark.
         offset: i64,
     }
 
-    /// Done.
+    /// The results per topic.
     struct DeleteRecordsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
         topics: Vec<ShortenedTopic>,
@@ -47,19 +47,19 @@ crate::message! {
 
     /// Partitions of a topic.
     struct ShortenedTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<ShortenedPartition>,
     }
 
-    /// What became of a partition.
+    /// The result for one partition.
     struct ShortenedPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// Nothing below is anywhere; -1: nobody knows.
+        /// The low watermark: the smallest log start offset in the ISR, or -1.
         start: i64 = -1,
-        /// Why not.
+        /// The error code.
         error: ErrorCode,
     }
 }

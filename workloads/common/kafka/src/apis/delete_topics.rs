@@ -1,4 +1,4 @@
-//! DeleteTopics.
+//! DeleteTopics: deletes topics by name or by id.
 
 use std::ops::RangeInclusive;
 
@@ -13,13 +13,13 @@ impl Request for DeleteTopicsRequest {
 }
 
 crate::message! {
-    /// Remove these with all that is in them.
+    /// Deletes topics and their records.
     struct DeleteTopicsRequest {
         /// The topics, each by name or by id.
         topics: Vec<DeleteTopic> [6..],
-        /// Their names.
+        /// The names.
         names: Vec<String> [..=5],
-        /// How long the client waits.
+        /// The request timeout in milliseconds.
         timeout_ms: i32,
     }
 
@@ -31,23 +31,23 @@ crate::message! {
         id: u128,
     }
 
-    /// Done.
+    /// The results per topic.
     struct DeleteTopicsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
         topics: Vec<DeletedTopic>,
     }
 
-    /// What became of a topic.
+    /// The result for one topic.
     struct DeletedTopic {
         /// Its name; null if an unknown id was given.
         name: Option<String>,
         /// Its id.
         id: u128 [6..],
-        /// Why it is still there.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String> [5..],
     }
 }

@@ -1,4 +1,4 @@
-//! DescribeCluster: who is there.
+//! DescribeCluster: the cluster id, the controller and the brokers.
 
 use std::ops::RangeInclusive;
 
@@ -13,47 +13,47 @@ impl Request for DescribeClusterRequest {
 }
 
 crate::message! {
-    /// Who is there?
+    /// Asks for the brokers of the cluster.
     struct DescribeClusterRequest {
-        /// Whether to say what the client may do.
+        /// Whether to include the authorized operations.
         wants_rights: bool,
         /// Brokers (1), or controllers.
         endpoint: i8 [1..] = 1,
-        /// Whether also those that are away.
+        /// Whether to include fenced brokers.
         wants_fenced: bool [2..],
     }
 
-    /// These.
+    /// The cluster description.
     struct DescribeClusterAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
-        /// Why nothing can be told.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
         /// Brokers (1), or controllers.
         endpoint: i8 [1..] = 1,
-        /// The cluster's name.
+        /// The cluster id.
         cluster: String,
-        /// Who takes changes.
+        /// The broker that accepts admin requests.
         controller: i32 = -1,
         /// The brokers.
         brokers: Vec<ClusterBroker>,
-        /// What the client may do; the least: nobody says.
+        /// The authorized operations; `i32::MIN` if not reported.
         rights: i32 = i32::MIN,
     }
 
     /// A broker.
     struct ClusterBroker {
-        /// Its number.
+        /// The broker id.
         id: i32,
-        /// Where clients reach it.
+        /// The advertised host.
         host: String,
-        /// The port there.
+        /// The advertised port.
         port: i32,
-        /// Its zone.
+        /// The rack (zone).
         rack: Option<String>,
-        /// Whether it is away.
+        /// Whether the broker is fenced.
         is_fenced: bool [2..],
     }
 }

@@ -1,4 +1,4 @@
-//! DescribeConfigs: what is set, and where that was said.
+//! DescribeConfigs: the effective configs of topics and brokers, and their sources.
 
 use std::ops::RangeInclusive;
 
@@ -13,109 +13,109 @@ impl Request for DescribeConfigsRequest {
 }
 
 crate::message! {
-    /// What holds for these?
+    /// Asks for the configs of resources.
     struct DescribeConfigsRequest {
-        /// Topics and brokers.
+        /// The config resources.
         resources: Vec<AskedResource>,
-        /// Whether to say what would hold otherwise.
+        /// Whether to include synonyms: the values that each config overrides.
         wants_synonyms: bool,
-        /// Whether to say what settings are for.
+        /// Whether to include documentation.
         wants_help: bool [3..],
     }
 
-    /// A topic or a broker.
+    /// A config resource: a topic or a broker.
     struct AskedResource {
-        /// Which of them: see [`ResourceKind`].
+        /// The resource type: see [`ResourceKind`].
         kind: i8,
-        /// Its name.
+        /// The name.
         name: String,
-        /// The settings; none at all means every one.
+        /// The config names; `None` means all.
         settings: Option<Vec<String>>,
     }
 
-    /// That.
+    /// The configs per resource.
     struct DescribeConfigsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
-        /// Topics and brokers.
+        /// The config resources.
         resources: Vec<DescribedResource>,
     }
 
-    /// A topic or a broker.
+    /// A config resource: a topic or a broker.
     struct DescribedResource {
-        /// Why nothing can be told.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
-        /// Which of them.
+        /// The resource type: topic or broker.
         kind: i8,
-        /// Its name.
+        /// The name.
         name: String,
-        /// What holds for it.
+        /// The effective configs.
         settings: Vec<DescribedSetting>,
     }
 
-    /// A setting.
+    /// A config entry.
     struct DescribedSetting {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its value.
+        /// The value.
         value: Option<String>,
-        /// Whether it cannot be changed.
+        /// Whether the config is read-only.
         is_read_only: bool,
-        /// Who said so: see [`Source`].
+        /// The config source: see [`ConfigSource`].
         source: i8 = -1,
-        /// Whether it is a secret.
+        /// Whether the value is sensitive.
         is_sensitive: bool,
-        /// What else was said, the last word first.
+        /// All values for this config, highest precedence first.
         synonyms: Vec<SettingSynonym>,
-        /// What values it has: see [`ValueKind`].
+        /// The config type: see [`ConfigType`].
         value_kind: i8 [3..],
-        /// What it is for.
+        /// The documentation.
         help: Option<String> [3..],
     }
 
-    /// Another word on a setting.
+    /// The value of a config at one source.
     struct SettingSynonym {
-        /// Its name there.
+        /// The config name at that source.
         name: String,
-        /// Its value there.
+        /// The value at that source.
         value: Option<String>,
-        /// Who said so.
+        /// The config source.
         source: i8,
     }
 }
 
-/// What can have settings.
+/// Resource types that have configs.
 pub struct ResourceKind;
 
 impl ResourceKind {
     /// A topic, by its name.
     pub const TOPIC: i8 = 2;
-    /// A broker, by its number.
+    /// A broker, by its id.
     pub const BROKER: i8 = 4;
 }
 
-/// Who has said what a setting is.
+/// Config sources.
 pub struct Source;
 
 impl Source {
-    /// It was set for the topic.
+    /// A dynamic topic config.
     pub const TOPIC: i8 = 1;
-    /// It holds for all topics of which nobody says otherwise.
+    /// A static broker config.
     pub const BROKER: i8 = 4;
-    /// It is always so.
+    /// The built-in default.
     pub const DEFAULT: i8 = 5;
 }
 
-/// What a value is.
+/// Config value types.
 pub struct ValueKind;
 
 impl ValueKind {
-    /// Some text.
+    /// A string.
     pub const TEXT: i8 = 2;
-    /// A number.
+    /// A long.
     pub const NUMBER: i8 = 5;
-    /// Words with commas.
+    /// A comma-separated list.
     pub const LIST: i8 = 7;
 }

@@ -1,4 +1,4 @@
-//! DescribeGroups: who is in a group, and what each does.
+//! DescribeGroups: the state, members and assignments of consumer groups.
 
 use std::ops::RangeInclusive;
 
@@ -15,17 +15,17 @@ impl Request for DescribeGroupsRequest {
 }
 
 crate::message! {
-    /// Who is in these?
+    /// Asks for groups by id.
     struct DescribeGroupsRequest {
-        /// Their names.
+        /// The group ids.
         groups: Vec<String>,
-        /// Whether to say what the client may do.
+        /// Whether to include the authorized operations.
         wants_rights: bool [3..],
     }
 
-    /// These.
+    /// The group descriptions.
     struct DescribeGroupsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
         /// The groups.
         groups: Vec<DescribedGroup>,
@@ -33,35 +33,35 @@ crate::message! {
 
     /// A group.
     struct DescribedGroup {
-        /// Why nothing can be told.
+        /// The error code.
         error: ErrorCode,
-        /// Its name.
+        /// The group id.
         group: String,
-        /// What it does.
+        /// The group state, such as `Stable`.
         state: String,
-        /// What it is for.
+        /// The protocol type.
         kind: String,
-        /// The way in which the work is shared.
+        /// The selected assignor.
         protocol: String,
-        /// Who is in.
+        /// The members.
         members: Vec<DescribedMember>,
-        /// What the client may do; the least: nobody says.
+        /// The authorized operations; `i32::MIN` if not reported.
         rights: i32 [3..] = i32::MIN,
     }
 
     /// A member.
     struct DescribedMember {
-        /// Its name.
+        /// The member id.
         member: String,
-        /// The name of a static member.
+        /// `group.instance.id` of a static member.
         instance: Option<String> [4..],
-        /// What its client calls itself.
+        /// `client.id`.
         client: String,
-        /// Where that is.
+        /// The client's host.
         host: String,
-        /// What it told when it came.
+        /// The subscription that it sent in JoinGroup.
         metadata: Bytes,
-        /// What it does.
+        /// The member's assignment.
         part: Bytes,
     }
 }

@@ -1,4 +1,4 @@
-//! DescribeLogDirs: how much a broker keeps.
+//! DescribeLogDirs: the disk usage of a broker's replicas.
 
 use std::ops::RangeInclusive;
 
@@ -14,53 +14,53 @@ impl Request for DescribeLogDirsRequest {
 }
 
 crate::message! {
-    /// How much do you keep?
+    /// Asks for the sizes of replicas.
     struct DescribeLogDirsRequest {
-        /// Of these; none: of all.
+        /// The partitions; `None` means all.
         topics: Option<Vec<OffsetTopic>>,
     }
 
-    /// So much.
+    /// The log directories.
     struct DescribeLogDirsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
-        /// Why nothing can be told.
+        /// The error code.
         error: ErrorCode [3..],
-        /// The volumes.
+        /// One entry per log directory.
         dirs: Vec<LogDir>,
     }
 
-    /// A volume.
+    /// A log directory.
     struct LogDir {
-        /// Why it cannot be used.
+        /// The error code.
         error: ErrorCode,
         /// Its path.
         path: String,
         /// The topics.
         topics: Vec<KeptTopic>,
-        /// Its size; -1: not told.
+        /// The volume size in bytes, or -1.
         total_bytes: i64 [4..] = -1,
-        /// What is free of it; -1: not told.
+        /// The free bytes, or -1.
         usable_bytes: i64 [4..] = -1,
     }
 
     /// Partitions of a topic.
     struct KeptTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<KeptPartition>,
     }
 
     /// A partition.
     struct KeptPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// What it takes.
+        /// The log size in bytes.
         bytes: i64,
-        /// How many records are missing.
+        /// The offset lag.
         lag: i64,
-        /// Whether it is about to move here from another volume.
+        /// Whether this is a future replica, being moved from another log directory.
         is_future: bool,
     }
 }

@@ -1,4 +1,4 @@
-//! ElectLeaders: who keeps a partition first leads it again.
+//! ElectLeaders: preferred and unclean leader elections.
 
 use std::ops::RangeInclusive;
 
@@ -14,28 +14,28 @@ impl Request for ElectLeadersRequest {
 }
 
 impl ElectLeadersRequest {
-    /// The first of the replicas.
+    /// Elects the preferred replica, the first in the assignment.
     pub const PREFERRED: i8 = 0;
     /// Any live replica of a leaderless partition, even one that lacks acknowledged records.
     pub const UNCLEAN: i8 = 1;
 }
 
 crate::message! {
-    /// Elect.
+    /// Triggers leader elections.
     struct ElectLeadersRequest {
-        /// Whom: the first replica, or anybody, whatever is lost by that.
+        /// The election type: preferred or unclean.
         kind: i8 [1..],
-        /// Where; none: everywhere.
+        /// The partitions; `None` means all.
         topics: Option<Vec<OffsetTopic>>,
-        /// How long the client waits.
+        /// The request timeout in milliseconds.
         timeout_ms: i32,
     }
 
-    /// Done.
+    /// The results per topic.
     struct ElectLeadersAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
-        /// Why nobody was elected.
+        /// The top-level error code.
         error: ErrorCode [1..],
         /// The topics.
         topics: Vec<ElectedTopic>,
@@ -43,19 +43,19 @@ crate::message! {
 
     /// Partitions of a topic.
     struct ElectedTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<ElectedPartition>,
     }
 
-    /// What became of a partition.
+    /// The result for one partition.
     struct ElectedPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// Why nobody else leads it.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
     }
 }

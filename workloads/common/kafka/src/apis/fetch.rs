@@ -1,5 +1,6 @@
-//! Fetch: batches from an offset on. The first one holds the offset, and may begin before it. Sessions (7 on) are a client's to
-//! ask for and the broker's to grant: an answer with session 0 grants none.
+//! Fetch: reads record batches from an offset. The first batch contains the offset and may start before it.
+//!
+//! From version 7 a client may ask for a fetch session. Session id 0 in the response declines it.
 
 use std::ops::RangeInclusive;
 
@@ -16,53 +17,53 @@ impl Request for FetchRequest {
 }
 
 crate::message! {
-    /// Give me what follows.
+    /// Reads from partitions.
     struct FetchRequest {
-        /// The broker that asks; -1: a client does.
+        /// The follower's broker id, or -1 for a consumer.
         replica: i32 [..=14] = -1,
         /// How long to wait for `min_bytes`.
         max_wait_ms: i32,
-        /// As long as there is less, there is no hurry.
+        /// The broker delays the response until this many bytes are available.
         min_bytes: i32,
-        /// No more than that, unless the first batch is larger.
+        /// The response size limit. The first batch may exceed it.
         max_bytes: i32,
-        /// 1: only what is of no open or given up transaction.
+        /// The isolation level; 1 is `read_committed`.
         isolation: i8,
-        /// The session.
+        /// The fetch session id.
         session: i32 [7..],
-        /// The number of this request in it; -1: there is no session, and none is wanted.
+        /// The fetch session epoch; -1 for a sessionless fetch.
         session_epoch: i32 [7..] = -1,
-        /// From where.
+        /// The topics to fetch.
         topics: Vec<FetchTopic>,
-        /// What leaves the session.
+        /// The partitions to remove from the session.
         forgotten: Vec<ForgottenTopic> [7..],
-        /// The zone of the client.
+        /// The client's rack.
         rack: String [11..],
     }
 
-    /// Places in a topic.
+    /// The fetch positions in a topic.
     struct FetchTopic {
-        /// Its name.
+        /// The name.
         name: String [..=12],
         /// The topic id.
         id: u128 [13..],
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<FetchPartition>,
     }
 
-    /// A place in a partition.
+    /// The fetch position in a partition.
     struct FetchPartition {
-        /// The partition's number.
+        /// The partition index.
         index: i32,
-        /// The epoch of the leader that the client knows; -1: it does not say.
+        /// The client's current leader epoch, or -1 to skip the check.
         leader_epoch: i32 [9..] = -1,
-        /// The offset.
+        /// The fetch offset.
         offset: i64,
-        /// The epoch of the last batch that the asker has; -1: it does not say.
+        /// The leader epoch of the last fetched batch, or -1.
         last_epoch: i32 [12..] = -1,
-        /// The oldest offset that a replica has.
+        /// The follower's log start offset.
         log_start: i64 [5..] = -1,
-        /// No more than that of this partition.
+        /// The size limit for this partition.
         max_bytes: i32,
     }
 
@@ -72,57 +73,57 @@ crate::message! {
         name: String [..=12],
         /// The topic id.
         id: u128 [13..],
-        /// Their numbers.
+        /// The partition indexes.
         partitions: Vec<i32>,
     }
 
-    /// Here it is.
+    /// The fetched records.
     struct FetchAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
-        /// Why nothing was looked at.
+        /// The top-level error code.
         error: ErrorCode [7..],
-        /// The session; 0: there is none.
+        /// The fetch session id; 0 if there is none.
         session: i32 [7..],
         /// The topics.
         topics: Vec<FetchedTopic>,
     }
 
-    /// What there is of a topic.
+    /// The result for one topic.
     struct FetchedTopic {
-        /// Its name.
+        /// The name.
         name: String [..=12],
         /// The topic id.
         id: u128 [13..],
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<FetchedPartition>,
     }
 
-    /// What there is of a partition.
+    /// The result for one partition.
     struct FetchedPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// Why there is nothing.
+        /// The error code.
         error: ErrorCode,
-        /// Every record below this offset is on all replicas that are in sync.
+        /// The high watermark: every record below it is on all in-sync replicas.
         high_watermark: i64 = -1,
-        /// No transaction is open below this offset.
+        /// The last stable offset: no transaction is open below it.
         last_stable: i64 = -1,
-        /// The oldest offset.
+        /// The log start offset.
         log_start: i64 [5..] = -1,
-        /// Transactions among the records that were given up.
+        /// The aborted transactions among the records.
         aborted: Option<Vec<AbortedTransaction>>,
-        /// A replica that is nearer to the client.
+        /// The preferred read replica.
         preferred_replica: i32 [11..] = -1,
         /// The batches.
         records: Option<Bytes>,
     }
 
-    /// A transaction that was given up.
+    /// An aborted transaction.
     struct AbortedTransaction {
-        /// Whose it was.
+        /// The producer id.
         producer: i64,
-        /// Where it began.
+        /// The first offset of the transaction.
         first_offset: i64,
     }
 }

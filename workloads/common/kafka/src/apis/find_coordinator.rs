@@ -1,4 +1,4 @@
-//! FindCoordinator: the broker that leads a consumer group.
+//! FindCoordinator: locates the group coordinator of a consumer group.
 
 use std::ops::RangeInclusive;
 
@@ -13,52 +13,52 @@ impl Request for FindCoordinatorRequest {
 }
 
 impl FindCoordinatorRequest {
-    /// The kind of a consumer group.
+    /// The key type of a consumer group.
     pub const GROUP: i8 = 0;
 }
 
 crate::message! {
-    /// Who leads it?
+    /// Asks for the coordinator of one or more keys.
     struct FindCoordinatorRequest {
-        /// The group's name.
+        /// The group id.
         key: String [..=3],
-        /// What it is a name of.
+        /// The key type.
         kind: i8 [1..],
-        /// Several names.
+        /// The keys of a batched request.
         keys: Vec<String> [4..],
     }
 
-    /// That one.
+    /// The coordinators.
     struct FindCoordinatorAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
-        /// Why there is none.
+        /// The error code.
         error: ErrorCode [..=3],
-        /// The same in words.
+        /// The error message.
         message: Option<String> [1..=3],
-        /// The broker's number.
+        /// The broker id.
         broker: i32 [..=3] = -1,
-        /// Where clients reach it.
+        /// The advertised host.
         host: String [..=3],
-        /// The port there.
+        /// The advertised port.
         port: i32 [..=3] = -1,
-        /// An answer for each name.
+        /// One result per key.
         coordinators: Vec<Coordinator> [4..],
     }
 
-    /// Who leads a group.
+    /// The coordinator of one group.
     struct Coordinator {
-        /// The group's name.
+        /// The group id.
         key: String,
-        /// The broker's number.
+        /// The broker id.
         broker: i32 = -1,
-        /// Where clients reach it.
+        /// The advertised host.
         host: String,
-        /// The port there.
+        /// The advertised port.
         port: i32 = -1,
-        /// Why there is none.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
     }
 }

@@ -1,4 +1,4 @@
-//! Heartbeat: a member lives, and learns whether its group is about to begin anew.
+//! Heartbeat: keeps a group member's session alive and signals a rebalance.
 
 use std::ops::RangeInclusive;
 
@@ -13,23 +13,23 @@ impl Request for HeartbeatRequest {
 }
 
 crate::message! {
-    /// I am here.
+    /// Renews a member's session.
     struct HeartbeatRequest {
-        /// The group's name.
+        /// The group id.
         group: String,
         /// The generation that the member joined.
         generation: i32,
-        /// The member's name.
+        /// The member id.
         member: String,
-        /// The name of a static member.
+        /// `group.instance.id` of a static member.
         instance: Option<String> [3..],
     }
 
-    /// Good.
+    /// The result of a heartbeat.
     struct HeartbeatAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
-        /// Why the member must join again.
+        /// The error code, such as `REBALANCE_IN_PROGRESS` when the member must rejoin.
         error: ErrorCode,
     }
 }

@@ -1,4 +1,4 @@
-//! IncrementalAlterConfigs: some settings of a topic.
+//! IncrementalAlterConfigs: changes individual configs of a topic.
 
 use std::ops::RangeInclusive;
 
@@ -13,40 +13,40 @@ impl Request for IncrementalAlterConfigsRequest {
 }
 
 impl ChangedSetting {
-    /// It has this value.
+    /// Sets the value.
     pub const SET: i8 = 0;
-    /// It is as if it had never been set.
+    /// Resets the config to its default.
     pub const DELETE: i8 = 1;
-    /// Words are added to it.
+    /// Appends to a list.
     pub const APPEND: i8 = 2;
 }
 
 crate::message! {
-    /// Change these.
+    /// Changes the named configs and keeps the others.
     struct IncrementalAlterConfigsRequest {
-        /// Topics and brokers.
+        /// The config resources.
         resources: Vec<ChangedResource>,
-        /// Whether only to say if it could be.
+        /// Validate the request without applying it.
         only_validates: bool,
     }
 
-    /// A topic or a broker.
+    /// A config resource: a topic or a broker.
     struct ChangedResource {
-        /// Which of them.
+        /// The resource type: topic or broker.
         kind: i8,
-        /// Its name.
+        /// The name.
         name: String,
-        /// What changes.
+        /// The config changes.
         settings: Vec<ChangedSetting>,
     }
 
-    /// A setting.
+    /// A change to one config.
     struct ChangedSetting {
-        /// Its name.
+        /// The name.
         name: String,
-        /// How it changes.
+        /// The operation.
         how: i8,
-        /// The value for that.
+        /// The operand.
         value: Option<String>,
     }
 }

@@ -1,4 +1,4 @@
-//! InitProducerId: a name for a producer, so that a batch that it sends twice is there once.
+//! InitProducerId: gives an idempotent producer its id and epoch.
 
 use std::ops::RangeInclusive;
 
@@ -13,27 +13,27 @@ impl Request for InitProducerIdRequest {
 }
 
 crate::message! {
-    /// Who am I?
+    /// Asks for a producer id.
     struct InitProducerIdRequest {
-        /// The transactions that the producer goes on with.
+        /// The transactional id.
         transaction: Option<String>,
-        /// How long one of them may be open.
+        /// The transaction timeout in milliseconds.
         transaction_timeout_ms: i32,
-        /// The id that it had; -1: none.
+        /// The current producer id, or -1.
         producer: i64 [3..] = -1,
-        /// The epoch that it had.
+        /// The current producer epoch.
         epoch: i16 [3..] = -1,
     }
 
-    /// You are this.
+    /// The allocated producer id.
     struct InitProducerIdAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
-        /// Why it is nobody.
+        /// The error code.
         error: ErrorCode,
-        /// Its id.
+        /// The producer id.
         producer: i64 = -1,
-        /// Its epoch.
+        /// The producer epoch.
         epoch: i16 = -1,
     }
 }

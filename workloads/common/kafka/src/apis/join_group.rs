@@ -1,4 +1,4 @@
-//! JoinGroup: a consumer comes, or comes again. It is answered when all have: the group begins anew then.
+//! JoinGroup: a consumer joins or rejoins its group. The response is delayed until the join phase of the rebalance completes.
 
 use std::ops::RangeInclusive;
 
@@ -15,63 +15,63 @@ impl Request for JoinGroupRequest {
 }
 
 crate::message! {
-    /// I am in.
+    /// Joins a group.
     struct JoinGroupRequest {
-        /// The group's name.
+        /// The group id.
         group: String,
-        /// A member that is silent for so long is gone.
+        /// A member is removed after this long without a heartbeat.
         session_timeout_ms: i32,
-        /// How long the others wait for it when the group begins anew; -1: as long as the session.
+        /// How long a rebalance waits for this member; -1 means the session timeout.
         rebalance_timeout_ms: i32 [1..] = -1,
-        /// The member's name; empty when it comes for the first time.
+        /// The member id; empty on the first join.
         member: String,
-        /// The name of a static member, which keeps its place while it is away.
+        /// `group.instance.id`. A static member keeps its assignment across restarts.
         instance: Option<String> [5..],
-        /// What the group is for, as `consumer`.
+        /// The protocol type, such as `consumer`.
         kind: String,
-        /// The ways to share the work that it knows, the best first.
+        /// The supported assignors, in order of preference.
         protocols: Vec<JoinProtocol>,
         /// Why the member joins, for logs.
         reason: Option<String> [8..],
     }
 
-    /// A way to share the work.
+    /// An assignor that the member supports.
     struct JoinProtocol {
-        /// Its name.
+        /// The name.
         name: String,
-        /// What the leader must know of the member.
+        /// The member's subscription, for the group leader.
         metadata: Bytes,
     }
 
-    /// The group has begun anew.
+    /// The new generation of the group.
     struct JoinGroupAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [2..],
-        /// Why the member is not in.
+        /// The error code.
         error: ErrorCode,
-        /// How often the group has begun anew.
+        /// The generation id.
         generation: i32 = -1,
-        /// What the group is for.
+        /// The protocol type.
         kind: Option<String> [7..],
-        /// The way to share the work that all of them know.
+        /// The selected assignor, which all members support.
         protocol: Option<String>,
-        /// The member that shares it out.
+        /// The member id of the group leader, which computes the assignment.
         leader: String,
         /// Whether the leader must keep the current assignment (KIP-814).
         skip_assignment: bool [9..],
-        /// The member's own name.
+        /// The member's own id.
         member: String,
-        /// All members; told to the leader alone.
+        /// All members. Sent only to the leader.
         members: Vec<JoinedMember>,
     }
 
-    /// A member, as the leader must know it.
+    /// A member, as sent to the group leader.
     struct JoinedMember {
-        /// Its name.
+        /// The member id.
         member: String,
-        /// The name of a static member.
+        /// `group.instance.id` of a static member.
         instance: Option<String> [5..],
-        /// What it said of itself.
+        /// The member's subscription.
         metadata: Bytes,
     }
 }

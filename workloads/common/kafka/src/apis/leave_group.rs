@@ -1,4 +1,4 @@
-//! LeaveGroup: members go, and the others need not wait for their sessions to end.
+//! LeaveGroup: removes members at once, so that the group need not wait for their sessions to expire.
 
 use std::ops::RangeInclusive;
 
@@ -13,43 +13,43 @@ impl Request for LeaveGroupRequest {
 }
 
 crate::message! {
-    /// Farewell.
+    /// Leaves a group.
     struct LeaveGroupRequest {
-        /// The group's name.
+        /// The group id.
         group: String,
-        /// The member's name.
+        /// The member id.
         member: String [..=2],
-        /// Several members.
+        /// The members of a batched request.
         members: Vec<LeavingMember> [3..],
     }
 
-    /// A member that goes.
+    /// A leaving member.
     struct LeavingMember {
-        /// Its name.
+        /// The member id.
         member: String,
-        /// The name of a static member.
+        /// `group.instance.id` of a static member.
         instance: Option<String>,
-        /// Why.
+        /// Why the member leaves, for logs.
         reason: Option<String> [5..],
     }
 
-    /// Farewell.
+    /// The results per member.
     struct LeaveGroupAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
-        /// Why nobody went.
+        /// The top-level error code.
         error: ErrorCode,
         /// The members.
         members: Vec<LeftMember> [3..],
     }
 
-    /// What became of a member.
+    /// The result for one member.
     struct LeftMember {
-        /// Its name.
+        /// The member id.
         member: String,
-        /// The name of a static member.
+        /// `group.instance.id` of a static member.
         instance: Option<String>,
-        /// Why it did not go.
+        /// The error code.
         error: ErrorCode,
     }
 }

@@ -1,4 +1,4 @@
-//! ListGroups: those that a broker serves; who wants all asks every broker.
+//! ListGroups: the groups that one broker coordinates. A client asks every broker to list all groups.
 
 use std::ops::RangeInclusive;
 
@@ -13,19 +13,19 @@ impl Request for ListGroupsRequest {
 }
 
 crate::message! {
-    /// Which groups do you serve?
+    /// Lists groups.
     struct ListGroupsRequest {
-        /// Only those in one of these states; none: all.
+        /// Filter by group state; empty means all.
         states: Vec<String> [4..],
-        /// Only those that speak one of these protocols; none: all.
+        /// Filter by group type; empty means all.
         flavours: Vec<String> [5..],
     }
 
-    /// These.
+    /// The groups of this coordinator.
     struct ListGroupsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
-        /// Why some may be missing.
+        /// The error code. If it is set, the list may be incomplete.
         error: ErrorCode,
         /// The groups.
         groups: Vec<ListedGroup>,
@@ -33,13 +33,13 @@ crate::message! {
 
     /// A group.
     struct ListedGroup {
-        /// Its name.
+        /// The group id.
         group: String,
-        /// What it is for: `consumer`, mostly.
+        /// The protocol type, usually `consumer`.
         kind: String,
-        /// What it does.
+        /// The group state.
         state: String [4..],
-        /// The protocol that its members speak: `classic`.
+        /// The group type: `classic`.
         flavour: String [5..],
     }
 }

@@ -1,4 +1,4 @@
-//! ListOffsets: the offset of a time.
+//! ListOffsets: looks up offsets by timestamp.
 
 use std::ops::RangeInclusive;
 
@@ -13,48 +13,48 @@ impl Request for ListOffsetsRequest {
 }
 
 impl ListOffsetsPartition {
-    /// The time that stands for the end of what can be read.
+    /// Special timestamp: the high watermark.
     pub const LATEST: i64 = -1;
-    /// The time that stands for the oldest record.
+    /// Special timestamp: the log start offset.
     pub const EARLIEST: i64 = -2;
-    /// The time that stands for the record with the newest one (KIP-734).
+    /// Special timestamp: the record with the largest timestamp (KIP-734).
     pub const NEWEST: i64 = -3;
-    /// The time that stands for the oldest record on the broker's own disk (KIP-405).
+    /// Special timestamp: the local log start offset (KIP-405).
     pub const EARLIEST_LOCAL: i64 = -4;
 }
 
 crate::message! {
-    /// Where are these times?
+    /// Looks up one timestamp per partition.
     struct ListOffsetsRequest {
-        /// The broker that asks; -1: a client does.
+        /// The follower's broker id, or -1 for a consumer.
         replica: i32 = -1,
-        /// 1: only what is of no open transaction.
+        /// The isolation level; 1 is `read_committed`.
         isolation: i8 [2..],
         /// The topics.
         topics: Vec<ListOffsetsTopic>,
     }
 
-    /// Times in a topic.
+    /// The lookups in a topic.
     struct ListOffsetsTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<ListOffsetsPartition>,
     }
 
-    /// A time in a partition.
+    /// The lookup in a partition.
     struct ListOffsetsPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// The epoch of the leader that the client knows; -1: it does not say.
+        /// The client's current leader epoch, or -1 to skip the check.
         leader_epoch: i32 [4..] = -1,
-        /// The time, in milliseconds since the epoch.
+        /// The target timestamp, in milliseconds since the Unix epoch.
         timestamp: i64,
     }
 
-    /// There.
+    /// The offsets found.
     struct ListOffsetsAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [2..],
         /// The topics.
         topics: Vec<ListedTopic>,
@@ -62,23 +62,23 @@ crate::message! {
 
     /// Offsets in a topic.
     struct ListedTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<ListedPartition>,
     }
 
-    /// An offset in a partition: that of the first record of the time or later; -1: there is none.
+    /// The first offset whose timestamp is at least the target, or -1.
     struct ListedPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// Why it cannot be told.
+        /// The error code.
         error: ErrorCode,
-        /// The record's time; -1: it is not a record that was found.
+        /// The record's timestamp, or -1 if the result is not a record.
         timestamp: i64 = -1,
         /// The offset.
         offset: i64 = -1,
-        /// The epoch of the leader that took the record.
+        /// The leader epoch.
         leader_epoch: i32 [4..] = -1,
     }
 }

@@ -1,11 +1,11 @@
-//! Metadata: who the brokers are, and who leads which partition.
+//! Metadata: the brokers, and the leader, replicas and ISR of each partition.
 
 use std::ops::RangeInclusive;
 
 use crate::error::ErrorCode;
 use crate::frame::Request;
 
-/// Stands for rights that were not asked for.
+/// The value of authorized operations that were not requested.
 const NOT_ASKED: i32 = i32::MIN;
 
 impl Request for MetadataRequest {
@@ -27,19 +27,19 @@ impl MetadataRequestTopic {
 }
 
 crate::message! {
-    /// Tell me of these topics.
+    /// Asks for the metadata of topics.
     struct MetadataRequest {
-        /// The topics; none at all means every one, and so does an empty list in version 0.
+        /// The topics. `None` means all, and so does an empty list in version 0.
         topics: Option<Vec<MetadataRequestTopic>>,
-        /// Whether topics that are not there are made.
+        /// Whether missing topics may be auto-created.
         creates: bool [4..] = true,
-        /// Whether to tell what the client may do to the cluster.
+        /// Whether to include the cluster's authorized operations.
         with_cluster_rights: bool [8..=10],
-        /// Whether to tell what the client may do to each topic.
+        /// Whether to include each topic's authorized operations.
         with_topic_rights: bool [8..],
     }
 
-    /// A topic that is asked for.
+    /// A requested topic.
     struct MetadataRequestTopic {
         /// Its id; 0 if it is named.
         id: u128 [10..],
@@ -47,65 +47,65 @@ crate::message! {
         name: Option<String>,
     }
 
-    /// That is how it is.
+    /// The cluster metadata.
     struct MetadataAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [3..],
-        /// The brokers that live.
+        /// The live brokers.
         brokers: Vec<MetadataBroker>,
-        /// The cluster's name.
+        /// The cluster id.
         cluster: Option<String> [2..],
-        /// The broker that takes changes of topics.
+        /// The broker that accepts admin requests.
         controller: i32 [1..] = -1,
         /// The topics.
         topics: Vec<MetadataTopic>,
-        /// What the client may do to the cluster, a bit for each right.
+        /// The cluster's authorized operations, as a bit field.
         rights: i32 [8..=10] = NOT_ASKED,
     }
 
     /// A broker.
     struct MetadataBroker {
-        /// Its number.
+        /// The broker id.
         id: i32,
-        /// Where clients reach it.
+        /// The advertised host.
         host: String,
-        /// The port there.
+        /// The advertised port.
         port: i32,
-        /// The zone that it is in.
+        /// The rack (zone).
         rack: Option<String> [1..],
     }
 
     /// A topic.
     struct MetadataTopic {
-        /// Why nothing can be told.
+        /// The error code.
         error: ErrorCode,
         /// Its name; empty if an unknown id was asked for.
         name: String,
         /// Its id; 0 if it does not exist.
         id: u128 [10..],
-        /// Whether it is the cluster's own.
+        /// Whether it is an internal topic.
         is_internal: bool [1..],
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<MetadataPartition>,
-        /// What the client may do to it, a bit for each right.
+        /// The topic's authorized operations, as a bit field.
         rights: i32 [8..] = NOT_ASKED,
     }
 
     /// A partition.
     struct MetadataPartition {
-        /// Why it cannot be used.
+        /// The error code.
         error: ErrorCode,
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// The broker that leads it; -1: none.
+        /// The leader's broker id, or -1.
         leader: i32,
-        /// How often the leader has changed.
+        /// The leader epoch.
         leader_epoch: i32 [7..] = -1,
-        /// The brokers that keep it.
+        /// The assigned replicas.
         replicas: Vec<i32>,
-        /// Those of them that have all that was acknowledged.
+        /// The in-sync replicas (ISR).
         in_sync: Vec<i32>,
-        /// Those that cannot serve it.
+        /// The offline replicas.
         offline: Vec<i32> [5..],
     }
 }

@@ -1,5 +1,5 @@
-//! The APIs: a file each, with its versions on top. What a field means is Kafka's to say; what stands here is what matters to
-//! whoever serves or asks.
+//! Request and response schemas, one file per Kafka API, with the supported versions at the top. Kafka's protocol guide defines
+//! the fields.
 
 mod alter_configs;
 mod api_versions;

@@ -1,4 +1,4 @@
-//! OffsetCommit: how far a group has come.
+//! OffsetCommit: stores the offsets of a consumer group.
 
 use std::ops::RangeInclusive;
 
@@ -13,63 +13,63 @@ impl Request for OffsetCommitRequest {
 }
 
 crate::message! {
-    /// Remember this.
+    /// Commits offsets.
     struct OffsetCommitRequest {
-        /// The group's name.
+        /// The group id.
         group: String,
-        /// The generation that the member joined; -1: it is no member.
+        /// The member's generation, or -1 for a consumer without group membership.
         generation: i32 = -1,
-        /// The member's name.
+        /// The member id.
         member: String,
-        /// The name of a static member.
+        /// `group.instance.id` of a static member.
         instance: Option<String> [7..],
-        /// How long to remember it.
+        /// The offset retention time in milliseconds.
         retention_ms: i64 [2..=4] = -1,
         /// The topics.
         topics: Vec<CommitTopic>,
     }
 
-    /// Places in a topic.
+    /// The offsets to commit in a topic.
     struct CommitTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<CommitPartition>,
     }
 
-    /// A place in a partition.
+    /// The offset to commit in a partition.
     struct CommitPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// The offset that comes next.
+        /// The next offset to consume.
         offset: i64,
-        /// The epoch of the last record.
+        /// The leader epoch of the last consumed record.
         leader_epoch: i32 [6..] = -1,
-        /// Whatever the client wants to find there again.
+        /// Opaque client metadata, stored with the offset.
         metadata: Option<String>,
     }
 
-    /// It is remembered.
+    /// The results per topic.
     struct OffsetCommitAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [3..],
         /// The topics.
         topics: Vec<CommittedTopic>,
     }
 
-    /// What became of the places in a topic.
+    /// The result for one topic.
     struct CommittedTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<CommittedPartition>,
     }
 
-    /// What became of the place in a partition.
+    /// The result for one partition.
     struct CommittedPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// Why it is not remembered.
+        /// The error code.
         error: ErrorCode,
     }
 }

@@ -1,4 +1,4 @@
-//! OffsetDelete: a group forgets how far it had come in some partitions.
+//! OffsetDelete: deletes a group's committed offsets for some partitions.
 
 use std::ops::RangeInclusive;
 
@@ -14,19 +14,19 @@ impl Request for OffsetDeleteRequest {
 }
 
 crate::message! {
-    /// Forget these.
+    /// Deletes committed offsets.
     struct OffsetDeleteRequest {
-        /// The group's name.
+        /// The group id.
         group: String,
         /// The partitions.
         topics: Vec<OffsetTopic>,
     }
 
-    /// Done.
+    /// The results per topic.
     struct OffsetDeleteAnswer {
-        /// Why nothing was forgotten.
+        /// The top-level error code.
         error: ErrorCode,
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
         topics: Vec<CommittedTopic>,

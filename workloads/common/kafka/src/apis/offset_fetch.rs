@@ -1,4 +1,4 @@
-//! OffsetFetch: how far a group had come.
+//! OffsetFetch: reads the committed offsets of consumer groups.
 
 use std::ops::RangeInclusive;
 
@@ -13,75 +13,75 @@ impl Request for OffsetFetchRequest {
 }
 
 crate::message! {
-    /// Where were we?
+    /// Asks for committed offsets.
     struct OffsetFetchRequest {
-        /// The group's name.
+        /// The group id.
         group: String [..=7],
-        /// The partitions; none at all means every one (2 on).
+        /// The partitions; `None` means all (from version 2).
         topics: Option<Vec<OffsetTopic>> [..=7],
-        /// Several groups.
+        /// The groups of a batched request.
         groups: Vec<OffsetGroup> [8..],
         /// Whether to wait for open transactions.
         is_stable: bool [7..],
     }
 
-    /// A group that is asked for.
+    /// A requested group.
     struct OffsetGroup {
-        /// Its name.
+        /// The group id.
         group: String,
-        /// The partitions; none at all means every one.
+        /// The partitions; `None` means all.
         topics: Option<Vec<OffsetTopic>>,
     }
 
     /// Partitions of a topic.
     struct OffsetTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Their numbers.
+        /// The partition indexes.
         partitions: Vec<i32>,
     }
 
-    /// There.
+    /// The committed offsets.
     struct OffsetFetchAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [3..],
         /// The topics.
         topics: Vec<FoundTopic> [..=7],
-        /// Why nothing can be told.
+        /// The error code.
         error: ErrorCode [2..=7],
         /// The groups.
         groups: Vec<FoundGroup> [8..],
     }
 
-    /// Where a group was.
+    /// The committed offsets of one group.
     struct FoundGroup {
-        /// Its name.
+        /// The group id.
         group: String,
         /// The topics.
         topics: Vec<FoundTopic>,
-        /// Why nothing can be told.
+        /// The error code.
         error: ErrorCode,
     }
 
-    /// Places in a topic.
+    /// The committed offsets in a topic.
     struct FoundTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<FoundPartition>,
     }
 
-    /// A place in a partition.
+    /// The committed offset of a partition.
     struct FoundPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// The offset that comes next; -1: nobody said.
+        /// The next offset to consume, or -1 if none is committed.
         offset: i64 = -1,
-        /// The epoch of the last record.
+        /// The leader epoch of the last consumed record.
         leader_epoch: i32 [5..] = -1,
-        /// What the client left there.
+        /// The client metadata stored with the offset.
         metadata: Option<String>,
-        /// Why it cannot be told.
+        /// The error code.
         error: ErrorCode,
     }
 }

@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch: where an epoch ended, so that whoever read more of it knows what was never acknowledged (KIP-101, 320).
+//! OffsetForLeaderEpoch: the end offset of a leader epoch, by which a reader detects log truncation (KIP-101, KIP-320).
 
 use std::ops::RangeInclusive;
 
@@ -13,57 +13,57 @@ impl Request for OffsetForLeaderEpochRequest {
 }
 
 crate::message! {
-    /// Where did these end?
+    /// Asks for the end offsets of leader epochs.
     struct OffsetForLeaderEpochRequest {
-        /// The broker that asks; negative: a client does.
+        /// The follower's broker id; negative for a consumer.
         replica: i32 [3..] = -2,
         /// The topics.
         topics: Vec<EpochTopic>,
     }
 
-    /// Epochs in a topic.
+    /// The lookups in a topic.
     struct EpochTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<EpochPartition>,
     }
 
-    /// An epoch in a partition.
+    /// The lookup in a partition.
     struct EpochPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// The epoch of the leader that the client knows; -1: it does not say.
+        /// The client's current leader epoch, or -1 to skip the check.
         leader_epoch: i32 = -1,
-        /// The epoch that is asked for.
+        /// The epoch to look up.
         epoch: i32,
     }
 
-    /// There.
+    /// The end offsets.
     struct OffsetForLeaderEpochAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
         topics: Vec<EndedTopic>,
     }
 
-    /// Ends in a topic.
+    /// The result for one topic.
     struct EndedTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<EndedPartition>,
     }
 
-    /// The end of an epoch: that of the latest one that is not younger than what was asked for.
+    /// The end offset of the largest epoch that is not greater than the requested one.
     struct EndedPartition {
-        /// Why it cannot be told.
+        /// The error code.
         error: ErrorCode,
-        /// The partition's number.
+        /// The partition index.
         index: i32,
-        /// The epoch; -1: none is that old.
+        /// The epoch found, or -1.
         epoch: i32 = -1,
-        /// The offset behind its last record.
+        /// The offset after its last record.
         end: i64 = -1,
     }
 }

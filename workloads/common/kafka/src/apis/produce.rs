@@ -1,4 +1,4 @@
-//! Produce: batches are appended, and acknowledged when `acks` says.
+//! Produce: appends record batches and acknowledges them according to `acks`.
 
 use std::ops::RangeInclusive;
 
@@ -15,73 +15,73 @@ impl Request for ProduceRequest {
 }
 
 crate::message! {
-    /// Take these.
+    /// Appends batches.
     struct ProduceRequest {
-        /// The transaction that they belong to.
+        /// The transactional id.
         transaction: Option<String>,
-        /// Who must have them before the answer: 0 nobody (there is none), 1 the leader, -1 every replica that is in sync.
+        /// Required acknowledgements: 0 for none (no response), 1 for the leader, -1 for the whole ISR.
         acks: i16,
-        /// How long the client waits for that.
+        /// How long to wait for the acknowledgements, in milliseconds.
         timeout_ms: i32,
-        /// Where they go.
+        /// The data per topic.
         topics: Vec<ProduceTopic>,
     }
 
-    /// What goes to a topic.
+    /// The data for a topic.
     struct ProduceTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// What goes to each partition.
+        /// The data per partition.
         partitions: Vec<ProducePartition>,
     }
 
-    /// What goes to a partition.
+    /// The data for a partition.
     struct ProducePartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
         /// One batch.
         records: Option<Bytes>,
     }
 
-    /// They are there.
+    /// The results per topic.
     struct ProduceAnswer {
         /// The topics.
         topics: Vec<ProducedTopic>,
-        /// How long the client shall wait before it sends more.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32,
     }
 
-    /// What became of the batches for a topic.
+    /// The result for one topic.
     struct ProducedTopic {
-        /// Its name.
+        /// The name.
         name: String,
-        /// Its partitions.
+        /// The partitions.
         partitions: Vec<ProducedPartition>,
     }
 
-    /// What became of the batch for a partition.
+    /// The result for one partition.
     struct ProducedPartition {
-        /// Its number.
+        /// The partition index.
         index: i32,
-        /// Why it was not taken.
+        /// The error code.
         error: ErrorCode,
         /// The offset of its first record.
         base_offset: i64 = -1,
-        /// The time that the broker gave to the records; -1: they keep their own.
+        /// The log append time, or -1 if the topic uses `CreateTime`.
         append_time: i64 = -1,
-        /// The oldest offset of the partition.
+        /// The log start offset.
         log_start: i64 [5..] = -1,
-        /// The records that are to blame.
+        /// The records that caused the batch to be rejected.
         record_errors: Vec<RecordError> [8..],
-        /// The error in words.
+        /// The error message.
         message: Option<String> [8..],
     }
 
-    /// A record that is to blame.
+    /// A record that caused its batch to be rejected.
     struct RecordError {
-        /// Its place in the batch.
+        /// The record's index in the batch.
         index: i32,
-        /// Why.
+        /// The error message.
         message: Option<String>,
     }
 }

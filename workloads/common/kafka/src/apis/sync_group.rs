@@ -1,4 +1,4 @@
-//! SyncGroup: the leader says who does what, and everybody learns it.
+//! SyncGroup: the group leader submits the assignments, and each member receives its own.
 
 use std::ops::RangeInclusive;
 
@@ -15,43 +15,43 @@ impl Request for SyncGroupRequest {
 }
 
 crate::message! {
-    /// What do I do?
+    /// Asks for the member's assignment.
     struct SyncGroupRequest {
-        /// The group's name.
+        /// The group id.
         group: String,
         /// The generation that the member joined.
         generation: i32,
-        /// The member's name.
+        /// The member id.
         member: String,
-        /// The name of a static member.
+        /// `group.instance.id` of a static member.
         instance: Option<String> [3..],
-        /// What the group is for.
+        /// The protocol type.
         kind: Option<String> [5..],
-        /// The way to share the work.
+        /// The selected assignor.
         protocol: Option<String> [5..],
-        /// Who does what; from the leader alone.
+        /// The assignments of all members. Sent only by the leader.
         assignments: Vec<Assignment>,
     }
 
-    /// What a member does.
+    /// The assignment of one member.
     struct Assignment {
-        /// Its name.
+        /// The member id.
         member: String,
-        /// Its part, which only members understand.
+        /// The encoded assignment, opaque to the coordinator.
         part: Bytes,
     }
 
-    /// This.
+    /// The member's assignment.
     struct SyncGroupAnswer {
-        /// How long the client shall wait before it asks again.
+        /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
-        /// Why it does nothing.
+        /// The error code.
         error: ErrorCode,
-        /// What the group is for.
+        /// The protocol type.
         kind: Option<String> [5..],
-        /// The way to share the work.
+        /// The selected assignor.
         protocol: Option<String> [5..],
-        /// The member's part.
+        /// The encoded assignment.
         part: Bytes,
     }
 }
