@@ -1,4 +1,4 @@
-//! A cluster of one broker: its controller decides at once, and what is agreed on is a file.
+//! The controller of a single-broker cluster. It applies commands synchronously and stores the metadata in a file, without raft.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use crate::cluster::control::{Controller, Effect, Input};
 use crate::cluster::{FEATURE_LEVEL, Machine, State};
 use crate::{Millis, document};
 
-/// Nobody is ever silent for too long: time stands still for this controller.
+/// The controller's clock is frozen, so no broker session ever expires.
 const NOW: Duration = Duration::ZERO;
 const SILENCE: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// An in-process controller and metadata store for one broker.
 pub struct Alone {
     disk: Disk,
     state: Arc<State>,
@@ -24,16 +24,16 @@ pub struct Alone {
 }
 
 impl Alone {
-    /// Reads what was agreed on, beside the logs of the broker of this number.
+    /// Loads the metadata that is stored beside this broker's logs.
     ///
     /// # Errors
-    /// The disk refused, or what it holds is damaged.
+    /// An I/O error, or corrupt data.
     pub fn open(disk: Disk, broker: i32) -> Result<Self, LogError> {
         let state = Arc::new(inherited::agreed(&*disk, broker)?);
         let mut controller = Controller::new(broker, SILENCE, NOW);
         for input in [
             Input::Leader(Some(broker)),
-            // Nobody else reads what is agreed on here.
+            // No other broker reads this metadata, so the highest feature level is safe.
             Input::Level(FEATURE_LEVEL),
             Input::State(Arc::clone(&state)),
         ] {
@@ -46,7 +46,7 @@ impl Alone {
         })
     }
 
-    /// Has the broker and its controller talk until both have said everything.
+    /// Exchanges messages between the broker and the controller until none is left.
     pub fn converse(&mut self, broker: &mut Broker, now: Millis) {
         loop {
             let messages = broker.messages();

@@ -1,64 +1,64 @@
-//! Who is connected, and what they are still owed: each gets its answers in the order in which it asked.
+//! Client connections and their in-flight requests. Each connection gets its responses in request order.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
-/// A connection.
+/// Identifies a connection.
 pub type ClientId = u64;
 
-/// Pieces that follow each other.
+/// An encoded response, as a sequence of chunks.
 pub type Frame = Vec<Bytes>;
 
-/// A request that is to be answered.
+/// Identifies an in-flight request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket {
     client: ClientId,
-    /// Its place among all requests of the client.
+    /// The request's sequence number on its connection.
     number: u64,
 }
 
 impl Ticket {
-    /// Who asked.
+    /// The connection that sent the request.
     pub fn client(self) -> ClientId {
         self.client
     }
 }
 
-/// A request, for whoever answers it.
+/// The context that a handler needs to respond to a request.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// Its turn.
+    /// The request's slot in the response order.
     pub ticket: Ticket,
-    /// The version of its messages.
+    /// The API version.
     pub version: i16,
-    /// The client's number for it.
+    /// The correlation id.
     pub correlation: i32,
-    /// What the client calls itself.
+    /// `client.id`.
     pub client: String,
 }
 
-/// Everybody who is connected.
+/// All open connections.
 #[derive(Debug, Default)]
 pub struct Clients {
     by_id: BTreeMap<ClientId, Owed>,
     last: ClientId,
-    /// What can be sent.
+    /// Responses that are ready to send.
     answers: Vec<(ClientId, Frame)>,
 }
 
 #[derive(Debug, Default)]
 struct Owed {
-    /// From where it came.
+    /// The client's host.
     host: String,
-    /// The number of the first request that is not answered.
+    /// The sequence number of the oldest in-flight request.
     first: u64,
-    /// From that one on.
+    /// One slot per request, starting at `first`.
     answers: VecDeque<Option<Frame>>,
 }
 
 impl Clients {
-    /// Somebody comes from a host.
+    /// Registers a connection from a host.
     pub fn connect(&mut self, host: String) -> ClientId {
         self.last += 1;
         let owed = Owed {
@@ -69,23 +69,23 @@ impl Clients {
         self.last
     }
 
-    /// From where somebody came who asked something, if he is still there.
+    /// The host that sent a request; empty if the connection is closed.
     pub fn host(&self, ticket: Ticket) -> String {
         let known = self.by_id.get(&ticket.client);
         known.map_or_else(String::new, |known| known.host.clone())
     }
 
-    /// Somebody goes.
+    /// Removes a connection.
     pub fn disconnect(&mut self, client: ClientId) {
         self.by_id.remove(&client);
     }
 
-    /// How many requests of a client are not answered.
+    /// The number of in-flight requests on a connection.
     pub fn owed(&self, client: ClientId) -> usize {
         self.by_id.get(&client).map_or(0, |owed| owed.answers.len())
     }
 
-    /// A client has asked something.
+    /// Reserves the response slot for a new request.
     pub fn ask(&mut self, client: ClientId) -> Ticket {
         let owed = self.by_id.entry(client).or_default();
         owed.answers.push_back(None);
@@ -93,7 +93,7 @@ impl Clients {
         Ticket { client, number }
     }
 
-    /// Here is the answer; an empty one is not sent. It waits for those that are owed before.
+    /// Completes a request. The response is held until all earlier ones are complete. An empty frame is not sent.
     pub fn answer(&mut self, ticket: Ticket, frame: Frame) {
         let Some(owed) = self.by_id.get_mut(&ticket.client) else {
             return;
@@ -111,7 +111,7 @@ impl Clients {
         }
     }
 
-    /// All answers whose turn has come.
+    /// Takes the responses that are ready to send.
     pub fn answers(&mut self) -> Vec<(ClientId, Frame)> {
         std::mem::take(&mut self.answers)
     }

@@ -1,4 +1,4 @@
-//! Small documents on a broker's disk, replaced whole. They are declared as Kafka's messages are, and written the same way.
+//! Small metadata files on a broker's disk, replaced atomically and encoded like Kafka messages.
 
 use std::path::Path;
 
@@ -6,8 +6,8 @@ use bytes::Bytes;
 use quorate_kafka::{Reader, Value, Version, Writer};
 use quorate_store::{FileSystem, LogError, atomic_file};
 
-/// The format that is written; a field that comes later says so, as a message's does. In the first one brokers were alone, and up to
-/// the second they trusted each log. What brokers agree on is in messages, too: their format has the same numbers.
+/// The format version that is written. A later field declares its first version. Format 1 had standalone brokers only, and format
+/// 3 added unverified replicas. Inter-broker messages use the same version numbers.
 pub const FORMAT: u32 = 3;
 
 fn version(format: u32) -> Version {
@@ -21,7 +21,7 @@ pub fn write(disk: &dyn FileSystem, path: &Path, document: &impl Value) -> Resul
     Ok(atomic_file::write(disk, path, FORMAT, &writer.content())?)
 }
 
-/// A document, if it is there.
+/// Reads a document; `None` if the file does not exist.
 pub fn read<T: Value>(disk: &dyn FileSystem, path: &Path) -> Result<Option<T>, LogError> {
     let Some((format, content)) = atomic_file::read(disk, path)? else {
         return Ok(None);
@@ -35,7 +35,7 @@ pub fn read<T: Value>(disk: &dyn FileSystem, path: &Path) -> Result<Option<T>, L
         let why = format!("format {format} is unknown here; a newer build wrote it");
         return Err(corrupt(why));
     }
-    // Its checksum is right, so that its lengths can be trusted.
+    // The checksum is verified, so the lengths can be trusted.
     let mut reader = Reader::new(Bytes::from(content), usize::MAX);
     let document = T::read(&mut reader, version(format));
     let document = document.and_then(|document| reader.end().map(|()| document));

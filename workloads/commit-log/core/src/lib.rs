@@ -1,9 +1,9 @@
-//! The commit log without I/O.
+//! The sans-I/O core of CommitLog, a Kafka-compatible broker.
 //!
-//! [`log`] is what a partition keeps on its disk. [`cluster`] is what the brokers agree on, and what they say to each other.
-//! [`Broker`] answers clients who speak Kafka's protocol: it is given frames, messages and the time, and hands back frames, in the
-//! order in which each client asked, and messages; and, apart from itself, what has to wait for the disk. What is acknowledged is
-//! below the high watermark of its partition: the least offset up to which every replica that is in sync has flushed.
+//! [`log`] is the on-disk log of a partition. [`cluster`] has the metadata, the controller and the inter-broker protocol.
+//! [`Broker`] takes request frames, peer messages and the time. It returns response frames in request order, peer messages, and
+//! disk jobs to run on other threads. A record is committed once it is below its partition's high watermark: the smallest flushed
+//! offset in the ISR.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod alone;
@@ -29,7 +29,7 @@ pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
 pub use settings::{Settings, TopicSettings};
 
-/// The number of a record in its partition.
+/// The position of a record in its partition.
 pub type Offset = i64;
 
 /// Milliseconds since the epoch, by the wall clock.

@@ -1,42 +1,42 @@
-//! The bugs that simulators must find here (`quorate_planted`).
+//! Planted bugs that the simulator must find (`quorate_planted`).
 
 quorate_planted::bugs! {
-    /// A record counts as kept by a replica that has fetched it, flushed or not (Kafka's default).
+    /// A follower's fetched offset counts toward the high watermark without an fsync (Kafka's default).
     FetchedIsEnough,
-    /// A leader acknowledges before its own disk has the record.
+    /// The leader acknowledges before its own fsync.
     AcknowledgedBeforeFlush,
-    /// Most of those who are in sync are enough.
+    /// A majority of the ISR advances the high watermark.
     MajorityIsEnough,
-    /// A follower goes on at its end, whatever the leader's epochs say (Kafka before KIP-101).
+    /// A follower continues at its log end without comparing leader epochs (Kafka before KIP-101).
     EpochsNotCompared,
-    /// A leader drops a silent replica without asking the controller, and goes on alone.
+    /// The leader shrinks the ISR locally, without the controller.
     DroppedWithoutAsking,
-    /// A replica counts from when it is listed in sync, not from when that was asked for.
+    /// A joining replica holds back the high watermark only once the ISR expansion commits, not from its proposal.
     CountsWhenListed,
-    /// A broker that comes back with another disk keeps its place.
+    /// A broker that returns with a new disk stays in the ISR.
     EmptyDiskKeepsPlace,
-    /// A leader that comes back goes on in its epoch, though what it said before may still come.
+    /// A restarted leader keeps its epoch, although its old messages may still arrive.
     EpochOutlivesProcess,
-    /// A broker whose machine lost its power keeps its place, whatever its logs have lost.
+    /// A broker stays in the ISR after a power loss, whatever its logs have lost.
     TornIsUnacknowledged,
-    /// If all lost their power, the first one that is back leads.
+    /// After all replicas lost power, the first to return is elected.
     FirstOneBackLeads,
-    /// The only replica in sync takes damage to the end of its log for a torn write, when its machine lost its power.
+    /// A sole ISR member does not checkpoint, so after a power loss it takes corruption for a torn tail.
     AloneWithoutWitness,
-    /// A leader goes on without a broker that fell silent before the group has heard that it does.
+    /// The leader acknowledges without a fenced broker that is still in the ELR.
     AcknowledgesUnheard,
-    /// What is removed of a key is its latest value, too.
+    /// Compaction also removes the latest value of a key.
     CompactionDropsLatest,
-    /// A follower that was away goes on where it was, though deletions after that are gone.
+    /// A follower behind the tombstone horizon continues without truncating.
     DeletionsMissed,
-    /// A new leader knows nothing of the producers before.
+    /// A new leader ignores the idempotent producer state of earlier epochs.
     ProducersForgotten,
-    /// A new leader answers how far groups have come before it has read that.
+    /// A new coordinator serves offsets before it has loaded them.
     OffsetsBeforeLoaded,
-    /// What is found to be damaged is taken for a torn end.
+    /// Corruption found by a scrub is truncated like a torn tail.
     DamageIsCutOff,
-    /// What cannot be read stays in use, and in sync.
+    /// A corrupt replica stays online and in the ISR.
     LivesWithDamage,
-    /// A reader for whom the rest of a segment is too much goes on with the next one.
+    /// A read that cannot fit the rest of a segment continues with the next segment.
     SkipsAtSegmentEnd,
 }

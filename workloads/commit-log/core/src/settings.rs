@@ -1,4 +1,4 @@
-//! What a broker is told, and what a topic can be told.
+//! Broker settings and topic configs.
 
 use std::collections::BTreeMap;
 
@@ -8,24 +8,24 @@ use crate::Millis;
 use crate::log::{Compaction, Retention};
 use crate::topic_configs::{self, CONFIGS};
 
-/// How many brokers keep a partition for which nobody says it, as soon as there are so many.
+/// The default replication factor, reached once there are enough brokers.
 pub const REPLICAS: i32 = 3;
 
-/// A setting that is either as usual or has one other value.
+/// A topic config with a default and one alternative value.
 pub struct Switch {
     name: &'static str,
     usual: &'static str,
     other: &'static str,
 }
 
-/// Nobody waits for a disk. It has the name and the value that say so in Kafka, whose tools refuse names that they do not know.
+/// Acknowledge without an fsync. It uses Kafka's name and value, because Kafka's tools reject unknown configs.
 pub const UNFLUSHED: Switch = Switch {
     name: "flush.messages",
     usual: "1",
     other: "9223372036854775807",
 };
 
-/// Records have the time at which they were appended.
+/// Records get the log append time.
 pub const APPEND_TIME: Switch = Switch {
     name: "message.timestamp.type",
     usual: "CreateTime",
@@ -33,7 +33,7 @@ pub const APPEND_TIME: Switch = Switch {
 };
 
 impl Switch {
-    /// Whether the last word of these settings is the other value.
+    /// Whether the last value for this config is the alternative one.
     pub fn is_on(&self, settings: &[NewSetting]) -> bool {
         let said = settings.iter().filter(|one| one.name == self.name);
         said.filter_map(|one| one.value.as_deref()).next_back() == Some(self.other)
@@ -53,74 +53,74 @@ impl Switch {
     }
 }
 
-/// What a broker is told once.
+/// The static settings of a broker.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The cluster's name.
+    /// The cluster id.
     pub cluster: String,
-    /// The broker's number.
+    /// The broker id.
     pub broker: i32,
-    /// Where clients reach it.
+    /// The advertised host.
     pub host: String,
-    /// The port there.
+    /// The advertised port.
     pub port: u16,
-    /// Its zone; empty where nobody says.
+    /// Its zone; empty if unknown.
     pub zone: String,
-    /// How many brokers the cluster has at least. A broker of one that has grown may know of fewer than there are.
+    /// A lower bound on the broker count. After a scale-up a broker may still have the old value.
     pub brokers: i32,
-    /// How often it tells the controller that it is there.
+    /// `broker.heartbeat.interval.ms`.
     pub beat_every: Millis,
-    /// A replica that was behind for so long is not waited for any more.
+    /// `replica.lag.time.max.ms`: a follower that lags for longer is removed from the ISR.
     pub lag: Millis,
-    /// How many partitions a topic has for which nobody says it.
+    /// `num.partitions`: the default partition count.
     pub partitions: i32,
     /// Whether a Metadata request creates the topics it names.
     pub auto_create_topics: bool,
     /// The largest request. No topic may promise larger batches.
     pub max_request_bytes: usize,
-    /// How many partitions there may be.
+    /// The limit on partition replicas per broker.
     pub max_partitions: usize,
-    /// The most bytes of records in an answer.
+    /// `fetch.max.bytes`.
     pub max_fetch_bytes: usize,
-    /// A group that begins waits so long for more members.
+    /// `group.initial.rebalance.delay.ms`.
     pub first_rebalance_delay: Millis,
-    /// So often all that is kept is read, and its checksums are verified.
+    /// The interval between full checksum scrubs of each partition.
     pub scrub_every: Millis,
-    /// What holds for topics of which nobody says otherwise.
+    /// The default topic configs.
     pub topic: TopicSettings,
-    /// Drawn when the machine began: what a process had not synced is there as long as this is the same.
+    /// The machine's boot id. Unsynced writes survive as long as it is unchanged.
     pub machine: u128,
-    /// Where names that must not come twice are drawn from.
+    /// The random seed for unique ids.
     pub seed: u64,
 }
 
-/// What holds for a topic.
+/// The effective configs of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicSettings {
-    /// What is kept, if anything goes for its age or size.
+    /// The retention limits, used if `cleanup.policy` includes `delete`.
     pub retention: Retention,
-    /// Whether anything does.
+    /// Whether `cleanup.policy` includes `delete`.
     pub deletes: bool,
-    /// Whether of each key only the latest value is kept.
+    /// Whether `cleanup.policy` includes `compact`.
     pub compacts: bool,
-    /// How long a deletion can be read then.
+    /// `delete.retention.ms`: how long a tombstone stays readable.
     pub delete_retention: Millis,
-    /// The size of a segment.
+    /// `segment.bytes`.
     pub segment_bytes: u64,
-    /// The largest batch.
+    /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: usize,
-    /// With fewer replicas in sync nothing is acknowledged; a topic with fewer replicas needs them all.
+    /// `min.insync.replicas`, capped at the replication factor when it is applied.
     pub least_in_sync: i32,
-    /// Whether a replica has a record when it has written it, flushed or not.
+    /// Whether a written record counts as replicated without an fsync.
     pub is_unflushed: bool,
-    /// Whether records get the time at which they are appended.
+    /// Whether `message.timestamp.type` is `LogAppendTime`.
     pub has_append_time: bool,
     /// The values of all other topic configs that are set, by name. They were validated against `topic_configs::CONFIGS`.
     pub others: BTreeMap<&'static str, String>,
 }
 
 impl Settings {
-    /// How many brokers are asked for the controller, the first ones: of any majority of those that vote (1, 3 or 5) one is among them.
+    /// How many of the lowest broker ids are probed for the controller. Every majority of the 1, 3 or 5 voters includes one.
     pub fn guides(&self) -> i32 {
         if self.brokers < 3 { 1 } else { 3 }
     }
@@ -144,7 +144,7 @@ impl Default for TopicSettings {
 }
 
 impl TopicSettings {
-    /// What is kept.
+    /// The retention in effect: unlimited unless `cleanup.policy` includes `delete`.
     pub fn kept(&self) -> Retention {
         match self.deletes {
             true => self.retention,
@@ -180,7 +180,7 @@ impl TopicSettings {
         })
     }
 
-    /// All of them by the names that topics have for them.
+    /// All configs as name and value, sorted by name.
     pub fn told(&self) -> Vec<(&'static str, String)> {
         let or_all = |number: Option<i64>| number.unwrap_or(-1).to_string();
         let policies = [("compact", self.compacts), ("delete", self.deletes)];
@@ -203,10 +203,10 @@ impl TopicSettings {
         all.into_iter().collect()
     }
 
-    /// With these of a topic's own.
+    /// Applies a topic's overrides.
     ///
     /// # Errors
-    /// Says which of them cannot be.
+    /// A config is unknown or invalid. The message names it.
     pub fn with(&self, settings: &[NewSetting]) -> Result<Self, String> {
         let mut with = self.clone();
         for NewSetting { name, value } in settings {
@@ -215,7 +215,7 @@ impl TopicSettings {
             };
             let number = |least: i64| {
                 let number = value.parse().ok().filter(|number| *number >= least);
-                number.ok_or_else(|| format!("{name}={value}: must be a number from {least} on"))
+                number.ok_or_else(|| format!("{name}={value}: must be a number of at least {least}"))
             };
             let or_all = |number: i64| (number >= 0).then_some(number);
             match name.as_str() {

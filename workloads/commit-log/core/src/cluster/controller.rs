@@ -1,8 +1,8 @@
-//! Hears who is there, and brings before the group what brokers ask for. One runs beside each member of the group; the one beside
-//! the group's leader acts.
+//! The controller: tracks broker heartbeats, fences brokers whose session expires, and proposes broker requests to the metadata
+//! group. One runs beside each raft member. The one beside the raft leader is active.
 //!
-//! Nothing that must be true hangs on it: the state takes a command only if that fits. A controller that is out of date can fence
-//! somebody who is there, who then says so.
+//! Safety does not depend on the controller, because the state machine validates every command. A stale controller can at worst
+//! fence a live broker, whose next heartbeat unfences it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,51 +14,51 @@ use super::machine::Machine;
 use super::message::{Answer, Ask, Controls, Envelope, Message};
 use super::state::{Command, Outcome, Presence, State, level_of};
 
-/// So many commands are applied together.
+/// The number of commands after which a proposal is closed.
 const MOST_AT_ONCE: usize = 4096;
-/// So many may wait; whoever comes then asks again.
+/// Limit on queued requests. Further ones are dropped, and the broker retries.
 const MOST_WAITING: usize = 100_000;
-/// Leaders are put back when all has been well for so many times the silence after which a broker is fenced: one that comes and goes
-/// moves nothing.
+/// Preferred leader elections start after all replicas have been in sync for this many session timeouts. A flapping broker
+/// therefore moves no leadership.
 const CALM: u32 = 4;
-/// So many at a time: the clients of each look for their leader.
+/// Preferred leader elections per round. Each makes clients refresh their metadata.
 const PUT_BACK: usize = 100;
 
-/// What happens to a controller.
+/// An event for the controller.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Its deadline has come.
+    /// The deadline has passed.
     Tick,
-    /// The broker beside which the group's leader runs, as the member here knows.
+    /// The broker that hosts the raft leader, as the local member knows it.
     Leader(Option<i32>),
-    /// The feature level that the group was raised to, as the member here knows.
+    /// The group's feature level, as the local member knows it.
     Level(u32),
-    /// The state as the member here has it now.
+    /// The local member's current metadata.
     State(Arc<State>),
-    /// A broker says something.
+    /// A message from a broker.
     Heard(Envelope),
-    /// A proposal has ended; without an answer nobody knows what became of it.
+    /// A proposal has completed.
     Proposed {
-        /// Which.
+        /// The proposal's id.
         ticket: u64,
-        /// The machine's answer.
+        /// The state machine's response; `None` if the outcome is unknown.
         answer: Option<Bytes>,
     },
 }
 
-/// What a controller wants done.
+/// An action for the controller's driver.
 #[derive(Clone, Debug)]
 pub enum Effect {
-    /// This is to be sent.
+    /// Send a message.
     Send {
-        /// To this broker.
+        /// The destination broker.
         to: i32,
-        /// What.
+        /// The message.
         message: Message,
     },
-    /// The group is to apply this.
+    /// Propose commands to the metadata group.
     Propose {
-        /// Its number.
+        /// The proposal's id.
         ticket: u64,
         /// The feature level that the commands need.
         level: u32,
@@ -67,33 +67,33 @@ pub enum Effect {
     },
 }
 
-/// Who asks, in which session, and by which number.
+/// Identifies a request: broker id, session and request number.
 type Asker = (i32, i64, i64);
 
-/// What is under way: who asked, and for how many of the commands.
+/// The in-flight proposal, with each requester and its number of commands.
 #[derive(Debug, Default)]
 struct Proposal {
     ticket: u64,
     askers: Vec<(Asker, usize)>,
 }
 
-/// See the module.
+/// The sans-I/O controller.
 #[derive(Debug)]
 pub struct Controller {
     own: i32,
-    /// A broker that is silent for so long is fenced.
+    /// A broker is fenced after this long without a heartbeat.
     silence: Duration,
     leader: Option<i32>,
-    /// Since when it acts.
+    /// When the raft leader last changed.
     since: Duration,
-    /// What all brokers know.
+    /// The feature level that all brokers support.
     level: u32,
     state: Arc<State>,
-    /// Since when every replica has had everything, or leaders were put back last; none if some lack something.
+    /// Since when all replicas are in sync, or the last preferred election round. `None` while a partition is under-replicated.
     well_since: Option<Duration>,
     heard: BTreeMap<i32, (i64, Duration)>,
     waiting: BTreeMap<Asker, Vec<Command>>,
-    /// What nobody waits for.
+    /// Commands that need no response.
     unasked: Vec<Command>,
     proposal: Option<Proposal>,
     last_ticket: u64,
@@ -101,7 +101,7 @@ pub struct Controller {
 }
 
 impl Controller {
-    /// One beside this broker.
+    /// Creates the controller that runs beside broker `own`.
     pub fn new(own: i32, silence: Duration, now: Duration) -> Self {
         Self {
             own,
@@ -120,7 +120,7 @@ impl Controller {
         }
     }
 
-    /// Takes something in.
+    /// Handles an event and appends the resulting effects to `out`.
     pub fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
         match input {
             Input::Tick => {}
@@ -136,12 +136,12 @@ impl Controller {
         self.next = now + self.silence / 8;
     }
 
-    /// When it wants to be called, at the latest.
+    /// When the next [`Input::Tick`] is due.
     pub fn deadline(&self) -> Duration {
         self.next
     }
 
-    /// Whether it decides, as far as it knows.
+    /// Whether this controller believes that it is the active one.
     pub fn acts(&self) -> bool {
         self.leader == Some(self.own)
     }
@@ -149,7 +149,7 @@ impl Controller {
     fn lead(&mut self, leader: Option<i32>, now: Duration) {
         if leader != self.leader {
             self.leader = leader;
-            // Nobody has spoken to it yet.
+            // Every broker gets a full session timeout to reach the new controller.
             self.since = now;
             self.well_since = self.well_since.map(|_| now);
             self.heard.clear();
@@ -180,7 +180,7 @@ impl Controller {
             ..
         } = envelope;
         if !self.acts() {
-            // A rumour of oneself would go in circles.
+            // Redirect the broker to the active controller, if that is known.
             let broker = self.leader.unwrap_or(-1);
             return send(from, Message::Controls(Controls { broker }), out);
         }
@@ -204,7 +204,7 @@ impl Controller {
             }) => {
                 let leaves = |command: &Command| matches!(command, Command::Fence(whom) if whom.broker == from);
                 if commands.iter().any(leaves) {
-                    // Else it would be taken for one that is there again.
+                    // Otherwise its last heartbeat would unfence it again.
                     self.heard.remove(&from);
                 }
                 self.unasked.extend(commands);
@@ -226,7 +226,7 @@ impl Controller {
 
     fn proposed(&mut self, ticket: u64, answer: Option<Bytes>, out: &mut Vec<Effect>) {
         let ended = self.proposal.take_if(|proposal| proposal.ticket == ticket);
-        // Who has no answer asks again.
+        // Brokers that get no response retry.
         let (Some(Proposal { askers, .. }), Some(answer)) = (ended, answer) else {
             return;
         };
@@ -264,7 +264,7 @@ impl Controller {
         });
     }
 
-    /// Who is to lead again, now and then.
+    /// Preferred leader elections, once the cluster has been stable for long enough.
     fn put_back(&mut self, now: Duration) -> Vec<Command> {
         let is_calm = |since: Duration| now > since + self.silence * CALM;
         if !self.well_since.is_some_and(is_calm) {
@@ -276,7 +276,7 @@ impl Controller {
         commands.filter(|one| one.level() <= self.level).collect()
     }
 
-    /// Who is gone, and who is there again.
+    /// Commands that fence expired brokers and unfence returned ones.
     fn presence(&self, now: Duration) -> Vec<Command> {
         let changed = self.state.brokers.iter().filter_map(|(broker, member)| {
             let (broker, session) = (*broker, member.session);
@@ -313,7 +313,7 @@ mod tests {
         controller: Controller,
         state: State,
         now: Duration,
-        /// What was answered last.
+        /// The outcomes in the last response.
         answered: Vec<Outcome>,
     }
 
@@ -345,7 +345,7 @@ mod tests {
             world
         }
 
-        /// Takes something in, and does at once what is proposed.
+        /// Handles an event and commits proposals immediately.
         fn take(&mut self, input: Input) {
             let mut effects = Vec::new();
             self.controller.step(input, self.now, &mut effects);
@@ -381,7 +381,7 @@ mod tests {
             self.hear(from, Message::Beat(Beat::default()));
         }
 
-        /// What becomes of a command.
+        /// Submits a command and returns its outcome.
         fn ask(&mut self, from: i32, command: Command) -> Outcome {
             let commands = vec![command];
             let ask = Ask {
@@ -407,7 +407,7 @@ mod tests {
         world.hear(1, Message::Ask(leaves));
         for _ in 0..3 {
             world.beat(0);
-            assert!(!world.state.is_live(1), "it has said goodbye");
+            assert!(!world.state.is_live(1), "a controlled shutdown keeps it fenced");
         }
         world.beat(1);
         assert!(world.state.is_live(1));
@@ -452,7 +452,7 @@ mod tests {
         world.beat(first);
         let other = keepers(&world);
         assert_ne!(other.leader, first);
-        // How long until it leads again.
+        // The time until the preferred replica leads again.
         let waits = |world: &mut World| {
             let begun = world.now;
             while keepers(world).leader != first && world.now < begun + SILENCE * 3 * CALM {
@@ -462,7 +462,7 @@ mod tests {
             world.now - begun
         };
         world.take(Input::Level(FEATURE_LEVEL));
-        assert!(waits(&mut world) >= SILENCE * 3 * CALM, "it lacks records");
+        assert!(waits(&mut world) >= SILENCE * 3 * CALM, "it is not in the ISR");
         let sync = Sync {
             topic: 7,
             index: 0,
@@ -472,7 +472,7 @@ mod tests {
         };
         world.ask(other.leader, Command::Sync(sync));
         world.take(Input::Level(1));
-        assert!(waits(&mut world) >= SILENCE * 3 * CALM, "not all know how");
+        assert!(waits(&mut world) >= SILENCE * 3 * CALM, "the feature level is too low");
         world.take(Input::Level(FEATURE_LEVEL));
         assert!(waits(&mut world) <= SILENCE * (CALM + 1));
         assert_eq!(keepers(&world).leader, first);

@@ -1,4 +1,4 @@
-//! The state as the state machine of a raft group.
+//! The raft state machine that holds the cluster metadata.
 
 use bytes::Bytes;
 use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
@@ -9,17 +9,17 @@ use super::wire::{decode, encode};
 
 const STATE: &[u8] = b"state";
 
-/// Applies commands to the state, each by itself, and answers what became of each.
+/// Applies each command of a batch independently and returns their outcomes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Machine;
 
 impl Machine {
-    /// Commands that are applied together.
+    /// Encodes a batch of commands.
     pub fn encode(commands: &Vec<Command>) -> Bytes {
         encode(commands)
     }
 
-    /// Applies an encoded batch and returns the answer.
+    /// Applies an encoded batch and returns the encoded outcomes.
     ///
     /// # Errors
     /// The batch cannot be decoded. The state is unchanged.
@@ -29,7 +29,7 @@ impl Machine {
         Ok(encode(&outcomes.collect::<Vec<_>>()))
     }
 
-    /// What became of each.
+    /// Decodes the outcomes of a batch.
     pub fn outcomes(answer: Bytes) -> Vec<Outcome> {
         decode(answer).unwrap_or_default()
     }
@@ -60,10 +60,10 @@ fn stored(bytes: Option<Bytes>) -> Result<State, StateError> {
     state.map_err(|why| undecodable("the stored cluster metadata", why))
 }
 
-/// The state in a group's store.
+/// Reads the cluster metadata from a group's store.
 ///
 /// # Errors
-/// It cannot be read.
+/// The data cannot be read.
 pub fn read_state(read: &dyn Read, group: GroupId) -> Result<State, StateError> {
     stored(read.get(&[&machine_prefix(group)[..], STATE].concat())?)
 }

@@ -1,7 +1,7 @@
-//! What brokers say to each other. Any message may be lost: whoever needs something says so again.
+//! The inter-broker protocol. Any message may be lost, so senders retry.
 //!
-//! Followers do not use Kafka's Fetch: that says how far a replica has read and not how far it has flushed, has the epochs to
-//! compare only as tags of a version that few speak, and comes from the port of the clients.
+//! Followers do not use Kafka's Fetch. It reports the fetched offset but not the flushed one, carries the diverging epoch only in
+//! tagged fields of recent versions, and uses the client port.
 
 use std::sync::Arc;
 
@@ -12,162 +12,162 @@ use super::state::{Command, Outcome, State};
 use super::wire::{choice, decode, encode};
 
 quorate_kafka::message! {
-    /// A message, and whose it is.
+    /// A message with its sender.
     struct Envelope {
-        /// The broker that sends it.
+        /// The sender's broker id.
         from: i32,
-        /// The session of its process.
+        /// The session of the sender's process.
         session: i64,
-        /// Rises with every message of the process: what comes late, or twice, is passed over.
+        /// A per-process sequence number. Reordered and duplicate messages are dropped.
         number: i64,
-        /// What it says.
+        /// The payload.
         message: Message = Message::Beat(Beat::default()),
     }
 
-    /// A broker is there.
+    /// A broker's heartbeat to the controller.
     struct Beat {
-        /// The version of the state that it knows.
+        /// The metadata version that the broker has.
         version: i64,
     }
 
-    /// The controller shall decide.
+    /// A request to the controller.
     struct Ask {
-        /// Its answer has this number; 0: nobody waits for one.
+        /// The request number, echoed in the response; 0 if no response is wanted.
         number: i64,
-        /// On these.
+        /// The commands to apply.
         commands: Vec<Command>,
     }
 
-    /// The controller has decided.
+    /// The controller's response.
     struct Answer {
-        /// What was asked.
+        /// The request number.
         number: i64,
-        /// What became of each.
+        /// One outcome per command.
         outcomes: Vec<Outcome>,
     }
 
-    /// Who the controller is.
+    /// Names the active controller.
     struct Controls {
-        /// The broker beside which it runs; -1: nobody knows.
+        /// The broker that hosts it, or -1 if unknown.
         broker: i32,
     }
 
-    /// How far a broker is with partitions that it follows.
+    /// A follower's fetch request and progress report.
     struct Follow {
-        /// The leader shall answer, when there is something; 0: need not.
+        /// The request number, echoed when the leader has data; 0 for a progress report only.
         request: i64,
-        /// Those that have changed since.
+        /// The partitions whose position has changed since the last message.
         positions: Vec<Position>,
     }
 
-    /// How far it is with one.
+    /// A follower's position in one partition.
     struct Position {
-        /// The topic.
+        /// The topic id.
         topic: u128,
-        /// The partition.
+        /// The partition index.
         index: i32,
-        /// The epoch of the leader that it follows.
+        /// The leader epoch that it follows.
         epoch: i32,
-        /// The revision of the partition that it knows.
+        /// The partition state revision that it knows.
         revision: i64,
-        /// The first offset that it keeps.
+        /// Its log start offset.
         start: i64,
-        /// The first offset that it lacks.
+        /// Its log end offset.
         end: i64,
-        /// The epoch of its last record; -1: it has never had one.
+        /// The leader epoch of its last record, or -1 if it never had one.
         last_epoch: i32,
-        /// Everything below is durable.
+        /// Records below this offset are durable.
         flushed: i64,
-        /// Everything below is acknowledged, as far as it knows.
+        /// The high watermark that it knows.
         acknowledged: i64,
-        /// Deletions below may be missing there.
+        /// Its tombstone horizon: tombstones below this offset may have been removed.
         forgotten: i64 [3..],
     }
 
-    /// What followers lack.
+    /// The leader's response to a replica fetch.
     struct Feed {
-        /// What is answered.
+        /// The request number; 0 if a new leader is announcing itself.
         request: i64,
-        /// Partition by partition.
+        /// The data per partition.
         pieces: Vec<Piece>,
     }
 
-    /// What they lack of one.
+    /// The replication data for one partition.
     struct Piece {
-        /// The topic.
+        /// The topic id.
         topic: u128,
-        /// The partition.
+        /// The partition index.
         index: i32,
         /// The leader's epoch.
         epoch: i32,
-        /// The first offset that the leader keeps.
+        /// The leader's log start offset.
         start: i64,
-        /// Everything below is acknowledged: who leads next can have it read before he knows more.
+        /// The high watermark. The next leader can serve reads up to it before it has established its own.
         acknowledged: i64,
-        /// What to do.
+        /// What the follower must do.
         step: Step = Step::Append(Bytes::new()),
-        /// Deletions below may be missing in what the leader has.
+        /// The leader's tombstone horizon.
         forgotten: i64 [3..],
     }
 
-    /// The last epoch that both have, as the leader knows it.
+    /// The last epoch that leader and follower have in common, according to the leader.
     struct Common {
         /// The epoch.
         epoch: i32,
-        /// Where it ends.
+        /// Its end offset in the leader's log.
         end: i64,
     }
 }
 
 choice! {
-    /// A message.
+    /// An inter-broker message.
     enum Message {
-        /// To the controller: I am there.
+        /// Broker to controller: a heartbeat.
         1 Beat(Beat),
-        /// To the controller.
+        /// Broker to controller: commands.
         2 Ask(Ask),
-        /// From the controller.
+        /// Controller to broker: outcomes.
         3 Answer(Answer),
-        /// From who may be the controller.
+        /// Any controller to broker: which controller is active.
         4 Controls(Controls),
-        /// From the controller: how it is.
+        /// Controller to broker: the full metadata.
         5 State(Arc<State>),
-        /// To a leader.
+        /// Follower to leader.
         6 Follow(Follow),
-        /// From a leader.
+        /// Leader to follower.
         7 Feed(Feed),
     }
 }
 
 choice! {
-    /// How a follower gets further.
+    /// A follower's next replication action.
     enum Step {
-        /// These batches come next.
+        /// Append these batches.
         1 Append(Bytes),
-        /// It has what the leader does not: that goes.
+        /// The logs diverge: truncate to the end of the common epoch.
         2 Cut(Common),
-        /// It has nothing that the leader has: it begins where the leader begins.
+        /// Discard the whole log and restart at this offset, the leader's log start offset.
         3 BeginAnew(i64),
     }
 }
 
 impl Message {
-    /// Whether the controller is meant, and not a broker.
+    /// Whether the message is addressed to the controller instead of the broker.
     pub fn is_for_controller(&self) -> bool {
         matches!(self, Self::Beat(_) | Self::Ask(_))
     }
 }
 
 impl Envelope {
-    /// In bytes.
+    /// Encodes the envelope.
     pub fn encode(&self) -> Bytes {
         encode(self)
     }
 
-    /// What these bytes are.
+    /// Decodes an envelope.
     ///
     /// # Errors
-    /// It is none.
+    /// The bytes are malformed.
     pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         decode(bytes)
     }
@@ -183,7 +183,7 @@ mod tests {
         #[test]
         fn no_bytes_make_it_panic(kind in 0..9u8, bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let beat = Envelope::default().encode();
-            // The kind of a message and its version stand at the end.
+            // The message's type tag and the heartbeat's version are the last 9 bytes.
             let head = &beat[..beat.len() - 9];
             let _ = Envelope::decode([head, &[kind], &bytes].concat().into());
         }

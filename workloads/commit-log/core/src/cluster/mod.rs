@@ -1,26 +1,26 @@
-//! The cluster: who keeps and leads which partition, and what makes it safe that somebody acknowledges.
+//! Cluster metadata and the replication invariants: replica assignment, leader election, ISR and ELR.
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `state` | what the raft group agrees on: brokers, topics, who keeps and leads what |
-//! | `controller` | runs beside the group: hears who is there, and brings before the group what brokers ask for |
-//! | `message` | what brokers say to each other |
+//! | `state` | the raft-replicated metadata: brokers, topics and partition states |
+//! | `controller` | tracks heartbeats and proposes broker requests to the metadata group |
+//! | `message` | the inter-broker protocol |
 //!
-//! # What always holds
-//! 1. **Nothing acknowledged is lost** while one of the disks is there that the state lists in sync, or standing by, for its
-//!    partition. A leader acknowledges (`acks=all`) what is *flushed* by everybody who may lead after it: those listed in sync, and
-//!    those whom it has asked to list. While fewer than `min.insync.replicas` are listed it acknowledges nothing, so that who left
-//!    in that time misses nothing.
-//! 2. **One offset, one value.** An epoch has one leader, and that one process: a leader that comes back does so in a new epoch. A
-//!    follower that has what its leader does not, by the epochs of both, drops it before it gets more.
-//! 3. **A deposed leader acknowledges nothing** that its successor lacks: the successor was in sync and follows it no more, and
-//!    nobody is dropped from those in sync but by the group.
-//! 4. **A disk is known by its incarnation**: a broker that comes with another one is in sync with nobody, from the same step of
-//!    the state on in which its process is known.
-//! 5. **An end that may be lost is never trusted**: what a machine's loss of power left of a log is held against the logs of others
-//!    before anybody relies on it. One of them may be damaged beside, and nothing is lost (see `Keepers`).
-//! 6. **Nobody reads what may vanish**: a leader tells of no high watermark before it has heard all that are in sync in its
-//!    epoch; it is then at least what its predecessor told.
+//! # Invariants
+//! 1. **No acknowledged record is lost** while one disk in the partition's ISR or ELR survives. With `acks=all` a leader
+//!    acknowledges only what every possible successor has *flushed*: the ISR, and the replicas that it has proposed to add. It
+//!    acknowledges nothing while the ISR is below `min.insync.replicas`, so a replica that leaves during that time misses
+//!    nothing.
+//! 2. **One offset, one value.** An epoch has one leader process: a restarted leader gets a new epoch. A follower compares leader
+//!    epochs and truncates a divergent suffix before it fetches more.
+//! 3. **A deposed leader acknowledges nothing** that its successor lacks. The successor was in the ISR and no longer follows it,
+//!    and only the metadata group can shrink the ISR.
+//! 4. **A disk is identified by its incarnation.** A broker that registers with a different disk leaves every ISR in the same
+//!    metadata change.
+//! 5. **A log tail that may be lost is never trusted.** After a power loss a log is compared with other replicas before it is
+//!    relied on. One of them may also be corrupt without any loss (see `PartitionState`).
+//! 6. **Consumers never read records that can be truncated.** A leader reports no high watermark until the whole ISR has reported
+//!    in its epoch. The high watermark is then at least its predecessor's.
 
 mod controller;
 mod machine;

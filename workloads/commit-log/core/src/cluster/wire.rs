@@ -1,20 +1,20 @@
-//! How commands and messages lie: as Kafka's do, with a number in front where there are several kinds.
+//! Encoding of commands and inter-broker messages: Kafka's encoding, with a format version in front and a type tag for enums.
 
 use bytes::Bytes;
 use quorate_kafka::{Malformed, Reader, Value, Version, Writer};
 
 use crate::document;
 
-/// The format that is written; it stands in front. A field that comes later says so, as a message's does.
+/// The format version that is written. A later field declares its first version, as in a Kafka message.
 const FORMAT: i16 = document::FORMAT as i16;
-/// What a message has at most in all its lists.
+/// Limit on the array elements in one message.
 const MOST_ELEMENTS: usize = 10_000_000;
 
 const fn version(format: i16) -> Version {
     Version::new(format, i16::MAX)
 }
 
-/// Something in bytes.
+/// Encodes a value after the format version.
 pub fn encode(value: &impl Value) -> Bytes {
     let mut writer = Writer::default();
     FORMAT.write(&mut writer, version(FORMAT));
@@ -22,7 +22,7 @@ pub fn encode(value: &impl Value) -> Bytes {
     writer.content().into()
 }
 
-/// What was encoded.
+/// Decodes the output of [`encode`].
 pub fn decode<T: Value>(bytes: Bytes) -> Result<T, Malformed> {
     let mut reader = Reader::new(bytes, MOST_ELEMENTS);
     let format = i16::read(&mut reader, version(FORMAT))?;
@@ -34,7 +34,7 @@ pub fn decode<T: Value>(bytes: Bytes) -> Result<T, Malformed> {
     Ok(value)
 }
 
-/// Declares something that is of one kind or another, each a message with its number in front.
+/// Declares an enum that is encoded as a one-byte tag followed by the variant's message.
 macro_rules! choice {
     (
         $(#[$about:meta])*

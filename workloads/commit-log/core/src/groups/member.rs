@@ -1,4 +1,4 @@
-//! A member of a group.
+//! A consumer group member.
 
 use bytes::Bytes;
 use quorate_kafka::apis::{JoinGroupRequest, JoinProtocol};
@@ -6,38 +6,38 @@ use quorate_kafka::apis::{JoinGroupRequest, JoinProtocol};
 use crate::Millis;
 use crate::clients::{Call, Ticket};
 
-/// What a member, or a way to share the work, takes beside its words.
+/// Estimated memory per member or protocol, excluding its strings.
 pub const OVERHEAD: usize = 256;
 
-/// A member.
+/// The coordinator's state for one member.
 #[derive(Debug, Default)]
 pub struct Member {
-    /// What its client calls itself.
+    /// `client.id`.
     pub client: String,
-    /// The request by which it came last.
+    /// Its latest JoinGroup request.
     pub caller: Option<Ticket>,
     /// Its host according to the stored group metadata. Used until it joins on this coordinator.
     pub stored_host: String,
-    /// The name of a static member, which keeps its place while it is away.
+    /// `group.instance.id`. A static member keeps its assignment across restarts.
     pub instance: Option<String>,
-    /// The ways to share the work that it knows, the best first.
+    /// Its supported assignors, in order of preference.
     pub protocols: Vec<JoinProtocol>,
-    /// What it does.
+    /// Its encoded assignment.
     pub part: Bytes,
-    /// How long the others wait for it.
+    /// The rebalance timeout.
     pub patience: Millis,
-    /// It waits for the next generation.
+    /// Its delayed JoinGroup request.
     pub joins: Option<Call>,
-    /// It waits for its part.
+    /// Its delayed SyncGroup request.
     pub syncs: Option<Call>,
-    /// When it is silent for so long, it is gone.
+    /// The session timeout.
     pub session: Millis,
     /// When its session expires.
     pub gone_at: Millis,
 }
 
 impl Member {
-    /// What it says of itself when it joins.
+    /// Applies a JoinGroup request.
     pub fn update(&mut self, request: JoinGroupRequest, now: Millis) {
         self.session = request.session_timeout_ms.into();
         self.patience = match request.rebalance_timeout_ms {
@@ -46,14 +46,14 @@ impl Member {
         };
         self.instance = request.instance;
         self.protocols = request.protocols;
-        // A part of a request would keep all of it in memory.
+        // A slice would keep the whole request buffer alive.
         for JoinProtocol { metadata, .. } in &mut self.protocols {
             *metadata = Bytes::copy_from_slice(metadata);
         }
         self.seen(now);
     }
 
-    /// The memory that it takes.
+    /// Estimated memory use.
     pub fn bytes(&self) -> usize {
         let protocols = self.protocols.iter();
         let protocols = protocols.map(|one| OVERHEAD + one.name.len() + one.metadata.len());
@@ -61,17 +61,17 @@ impl Member {
         OVERHEAD + self.client.len() + instance + self.part.len() + protocols.sum::<usize>()
     }
 
-    /// It has said something.
+    /// Renews the session.
     pub fn seen(&mut self, now: Millis) {
         self.gone_at = now + self.session;
     }
 
-    /// Whether it is still there. While it waits it need not say so.
+    /// Whether the session is valid. It does not expire while a request is delayed.
     pub fn is_alive(&self, now: Millis) -> bool {
         self.due().is_none_or(|due| due > now)
     }
 
-    /// When it is gone, unless it says something.
+    /// When the session expires; `None` while a request is delayed.
     pub fn due(&self) -> Option<Millis> {
         let waits = self.joins.is_some() || self.syncs.is_some();
         (!waits).then_some(self.gone_at)
@@ -91,12 +91,12 @@ impl Member {
             .map_or_else(|| self.stored_host.clone(), of_call)
     }
 
-    /// Whether it knows this way to share the work.
+    /// Whether it supports this assignor.
     pub fn speaks(&self, protocol: &str) -> bool {
         self.protocols.iter().any(|known| known.name == protocol)
     }
 
-    /// What the leader must know of it.
+    /// Its subscription for this assignor.
     pub fn metadata(&self, protocol: &str) -> Bytes {
         let mut protocols = self.protocols.iter();
         let found = protocols.find(|known| known.name == protocol);

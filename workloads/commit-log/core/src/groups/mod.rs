@@ -1,10 +1,11 @@
-//! A consumer group, by Kafka's classic protocol: its members agree on who reads what.
+//! The group coordinator's state machine for one consumer group, using Kafka's classic rebalance protocol.
 //!
 //! ```text
-//!              a member comes or goes            all have come again           the leader has shared out
-//!   Empty, Stable, Sharing ────────────► Joining ────────────► Sharing ────────────► Stable
+//! Empty, Stable, CompletingRebalance --(a member joins or leaves)--> PreparingRebalance
+//! PreparingRebalance --(all members have rejoined)--> CompletingRebalance
+//! CompletingRebalance --(the leader sends the assignments)--> Stable
 //! ```
-//! Each time the group begins anew its generation rises, and who speaks of an older one is refused.
+//! Each rebalance raises the generation. Requests with another generation are rejected.
 
 mod member;
 mod metadata;
@@ -22,15 +23,15 @@ use member::{Member, OVERHEAD};
 
 pub use told::EMPTY;
 
-/// No member is waited for longer, as in Kafka.
+/// `group.max.session.timeout.ms`, at Kafka's default.
 const LONGEST_SESSION: i32 = 30 * 60 * 1000;
 
-/// An answer, and whose it is.
+/// A response and the request that it completes.
 #[derive(Debug)]
 pub enum Reply {
-    /// To a member that joins.
+    /// A JoinGroup response.
     Joined(Call, JoinGroupAnswer),
-    /// To a member that asks for its part.
+    /// A SyncGroup response.
     Shared(Call, SyncGroupAnswer),
 }
 
@@ -44,39 +45,39 @@ impl Reply {
     }
 }
 
-/// Answers that are due; there may be more than one, or none.
+/// The responses that an event completes.
 pub type Replies = Vec<Reply>;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum State {
-    /// Nobody is in.
+    /// The group has no members.
     #[default]
     Empty,
-    /// Members come, or come again.
+    /// Waiting for members to join or rejoin.
     Joining {
-        /// Whoever has not come until then is out.
+        /// Dynamic members that have not rejoined by then are removed.
         until: Millis,
-        /// Whether others may come whom nobody knows yet, so that it lasts until then in any case.
+        /// Whether this is the initial rebalance, which always waits for the full delay.
         is_first: bool,
     },
-    /// Everybody waits for the leader.
+    /// Waiting for the leader's assignments.
     Sharing,
-    /// Everybody works.
+    /// Every member has its assignment.
     Stable,
 }
 
-/// A group.
+/// A consumer group.
 #[derive(Debug, Default)]
 pub struct Group {
     state: State,
     generation: i32,
-    /// What it is for.
+    /// The protocol type.
     kind: String,
-    /// The way in which the work is shared.
+    /// The selected assignor.
     protocol: String,
     leader: String,
     members: BTreeMap<String, Member>,
-    /// Names that were given to clients who have not come again yet, and until when they may.
+    /// Member ids sent with `MEMBER_ID_REQUIRED` whose clients have not rejoined yet, with their deadlines.
     promised: BTreeMap<String, Millis>,
     /// Whether the offsets topic has a metadata record of this group.
     is_stored: bool,
@@ -85,12 +86,12 @@ pub struct Group {
 }
 
 impl Group {
-    /// Whether nobody is in, nor about to come.
+    /// Whether it has neither members nor pending members.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty() && self.promised.is_empty()
     }
 
-    /// The memory that it takes.
+    /// Estimated memory use.
     pub fn bytes(&self) -> usize {
         let members = self.members.iter();
         let members = members.map(|(name, member)| name.len() + member.bytes());
@@ -98,7 +99,7 @@ impl Group {
         self.kind.len() + members.chain(promised).sum::<usize>()
     }
 
-    /// A member comes, or comes again. One that has no name gets `name`; a group that begins waits `delay` for more.
+    /// Handles JoinGroup. A new member gets the id `name`. The initial rebalance waits `delay` for more members.
     pub fn join(
         &mut self,
         call: &Call,
@@ -121,7 +122,7 @@ impl Group {
         }
     }
 
-    /// The name by which a member may come in, or why it may not, and the name to come again by.
+    /// Validates a join and returns the member id. An error carries the id for the response.
     fn admit(
         &mut self,
         call: &Call,
@@ -148,7 +149,7 @@ impl Group {
             .as_ref()
             .and_then(|instance| self.named(instance));
         match (request.member.as_str(), known) {
-            // A static member is back: whoever had its place is out.
+            // A static member has restarted: the new id replaces and fences the old one.
             ("", Some(old)) => {
                 if let Some(member) = self.members.remove(&old) {
                     if self.leader == old {
@@ -187,7 +188,7 @@ impl Group {
         let known = self.members.get(&name);
         let is_unchanged = known.is_some_and(|member| member.has_protocols(&request.protocols));
         let instance = known.and_then(|member| member.instance.as_ref());
-        // Only a leader that comes again wants the work to be shared anew. A static member is back as if nothing had been.
+        // In a stable group only the leader's rejoin triggers a rebalance. A restarted static member does not.
         let is_settled = match self.state {
             State::Stable => self.leader != name || instance.is_some() && request.member.is_empty(),
             State::Sharing => true,
@@ -232,7 +233,7 @@ impl Group {
         refused.collect()
     }
 
-    /// Begins the next generation, if everybody is there or nobody is waited for any longer.
+    /// Starts the next generation once all members have rejoined or the rebalance timeout has passed.
     fn complete(&mut self, now: Millis) -> Replies {
         let State::Joining { until, is_first } = self.state else {
             return Replies::new();
@@ -242,7 +243,7 @@ impl Group {
         if until > now && (is_first || !are_all) {
             return Replies::new();
         }
-        // A static member keeps its place while it is away.
+        // Static members stay even if they did not rejoin.
         self.members
             .retain(|_, member| member.joins.is_some() || member.instance.is_some());
         self.generation = self.generation.checked_add(1).unwrap_or(1);
@@ -281,7 +282,7 @@ impl Group {
         replies
     }
 
-    /// The way that most members like best, of those that all know.
+    /// Selects the assignor by vote, among those that all members support.
     fn elect(&self) -> String {
         let mut votes = BTreeMap::<&str, usize>::new();
         for member in self.members.values() {
@@ -315,7 +316,7 @@ impl Group {
         }
     }
 
-    /// A member asks for its part; the leader brings all of them.
+    /// Handles SyncGroup. The leader's request carries all assignments.
     pub fn sync(&mut self, call: &Call, request: SyncGroupRequest, now: Millis) -> Replies {
         let SyncGroupRequest {
             generation,
@@ -360,7 +361,7 @@ impl Group {
         waiting.collect()
     }
 
-    /// A member is alive.
+    /// Handles Heartbeat.
     pub fn heartbeat(&mut self, request: &HeartbeatRequest, now: Millis) -> ErrorCode {
         let HeartbeatRequest {
             generation,
@@ -378,7 +379,7 @@ impl Group {
         }
     }
 
-    /// A member goes: by its name, or by that of a static member.
+    /// Handles LeaveGroup, by member id or instance id.
     pub fn leave(
         &mut self,
         member: &str,
@@ -399,7 +400,7 @@ impl Group {
         }
     }
 
-    /// Whether who speaks may say how far the group has come. Nobody is a member who reads on its own, with generation -1.
+    /// Validates the sender of an OffsetCommit. Generation -1 is a consumer without membership, allowed only in an empty group.
     pub fn may_commit(
         &mut self,
         generation: i32,
@@ -417,7 +418,7 @@ impl Group {
         }
     }
 
-    /// Another broker serves it from now on: its members look for that.
+    /// Unloads the group: delayed requests fail with `NOT_COORDINATOR`.
     pub fn end(self) -> Replies {
         let error = ErrorCode::NOT_COORDINATOR;
         let waiting = self.members.into_values().flat_map(|member| {
@@ -428,7 +429,7 @@ impl Group {
         waiting.collect()
     }
 
-    /// Ends what takes too long.
+    /// Expires sessions, pending members and the rebalance timeout.
     pub fn tick(&mut self, now: Millis) -> Replies {
         self.promised.retain(|_, until| *until > now);
         let before = self.members.len();
@@ -452,7 +453,7 @@ impl Group {
             .min()
     }
 
-    /// A member is gone: the others share its work.
+    /// Rebalances after a member was removed.
     fn shrunk(&mut self, now: Millis) -> Replies {
         let mut replies = Replies::new();
         if self.members.is_empty() {
@@ -486,7 +487,7 @@ impl Group {
         Ok(())
     }
 
-    /// The member that has the place of a static one.
+    /// The member id of a static member.
     fn named(&self, instance: &str) -> Option<String> {
         let mut members = self.members.iter();
         let found = members.find(|(_, member)| member.instance.as_deref() == Some(instance));
@@ -494,7 +495,7 @@ impl Group {
     }
 }
 
-/// To a member that has asked again.
+/// The response to a JoinGroup that a newer one has replaced.
 fn superseded(call: Call) -> Reply {
     refused(call, ErrorCode::REBALANCE_IN_PROGRESS)
 }

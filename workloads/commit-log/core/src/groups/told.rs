@@ -1,4 +1,4 @@
-//! What is told of a group to those who ask about it.
+//! Read-only views of a group, for DescribeGroups, ListGroups and monitoring.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use quorate_kafka::{CONSUMERS, shared, subscribed};
 use super::{Group, State};
 use crate::clients::Ticket;
 
-/// The state of a group of which only offsets are known.
+/// The state of a group that has only committed offsets.
 pub const EMPTY: &str = "Empty";
 
 impl Group {
-    /// What it does, in Kafka's words.
+    /// The group state, by its Kafka name.
     pub fn state(&self) -> &'static str {
         match self.state {
             State::Empty => EMPTY,
@@ -22,19 +22,19 @@ impl Group {
         }
     }
 
-    /// What it is for.
+    /// The protocol type.
     pub fn kind(&self) -> &str {
         &self.kind
     }
 
-    /// Whether members want to read a topic.
+    /// Whether any member is subscribed to a topic.
     pub fn reads(&self, topic: &str) -> bool {
         self.topics().contains(topic)
     }
 
-    /// All of it; `host` says from where a member came.
+    /// The DescribeGroups entry. `host` resolves a request to its client's host.
     pub fn described(&self, name: &str, host: impl Fn(Ticket) -> String) -> DescribedGroup {
-        // Before that nobody knows who will do what.
+        // Assignments are valid only in a stable group.
         let is_settled = self.state == State::Stable;
         let members = self.members.iter().map(|(name, member)| DescribedMember {
             member: name.clone(),
@@ -63,7 +63,7 @@ impl Group {
         }
     }
 
-    /// The topics that consumers of it want to read.
+    /// The subscribed topics.
     pub fn topics(&self) -> BTreeSet<String> {
         if self.kind != CONSUMERS {
             return BTreeSet::new();
@@ -74,7 +74,7 @@ impl Group {
         topics.collect()
     }
 
-    /// The partitions that somebody reads.
+    /// The assigned partitions.
     pub fn owned(&self) -> BTreeSet<(String, i32)> {
         let members = self.members.values();
         let owned = members.filter(|_| self.state == State::Stable);

@@ -1,5 +1,5 @@
-//! Where a log begins, and which segment is its newest: without it the loss of a segment at either end would look like a shorter
-//! log. The newest one is noted when its file is there, the oldest before files go.
+//! The `bounds` file: a log's start offset and newest segment. Without it, a lost first or last segment would look like a shorter
+//! log. The newest segment is recorded after its file exists, and the start offset before files are deleted.
 
 use std::path::{Path, PathBuf};
 
@@ -10,13 +10,13 @@ use crate::document;
 quorate_kafka::message! {
     /// The bounds of a log.
     struct Bounds {
-        /// The oldest offset that is read.
+        /// The log start offset.
         start: i64,
-        /// The base of a segment that is surely there; there may be one after it.
+        /// The base offset of a segment that is known to exist. One more may follow it.
         newest: i64,
-        /// Everything below holds the latest value of each key only, as far as that is of any use.
+        /// The cleaner checkpoint: the log is compacted below this offset.
         cleaned: i64 [3..],
-        /// Deletions below may be gone.
+        /// Tombstones below this offset may have been removed.
         forgotten: i64 [3..],
     }
 }
@@ -26,12 +26,12 @@ fn path(dir: &Path) -> PathBuf {
 }
 
 impl Bounds {
-    /// Replaces them, durably; with them the names of the log's files.
+    /// Replaces the file durably. This also syncs the log's directory.
     pub fn write(&self, disk: &dyn FileSystem, dir: &Path) -> Result<(), LogError> {
         document::write(disk, &path(dir), self)
     }
 
-    /// Of a log that was created: they must be there.
+    /// Reads the file, which every created log must have.
     pub fn read(disk: &dyn FileSystem, dir: &Path) -> Result<Self, LogError> {
         let found = document::read(disk, &path(dir))?;
         found.ok_or_else(|| LogError::Corrupt {

@@ -1,5 +1,5 @@
-//! Dropping what a leader does not have. What is kept is read again from the disk, so that epochs and producers are known as if the
-//! rest had never been there.
+//! Log truncation. The log is reopened afterwards, which rebuilds the leader epoch cache and the producer state from the
+//! remaining records.
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -10,10 +10,10 @@ use super::{Log, failed, position, recover, segment, tail};
 use crate::{Millis, Offset};
 
 impl Log {
-    /// Drops the batch that holds an offset, and all behind it.
+    /// Truncates the batch that contains this offset and all later ones.
     ///
     /// # Errors
-    /// The disk refused, and the log cannot go on.
+    /// An I/O error. The log is unusable afterwards.
     pub fn cut(&mut self, from: Offset, now: Millis) -> Result<(), LogError> {
         self.live()?;
         if from >= self.tail.end {
@@ -28,10 +28,10 @@ impl Log {
         Ok(())
     }
 
-    /// Drops everything; the next record will have the offset `first`.
+    /// Truncates the whole log and restarts it at offset `first`.
     ///
     /// # Errors
-    /// The disk refused, and the log cannot go on.
+    /// An I/O error. The log is unusable afterwards.
     pub fn begin_anew(&mut self, first: Offset, now: Millis) -> Result<(), LogError> {
         self.live()?;
         self.has_failed = true;
@@ -40,10 +40,10 @@ impl Log {
         Ok(())
     }
 
-    /// Makes an empty log in place of whatever is there; its first record will have the offset `first`.
+    /// Replaces the contents of `dir` with an empty log that starts at offset `first`.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn replace(
         disk: Disk,
         dir: PathBuf,
@@ -58,11 +58,11 @@ impl Log {
         Ok(log)
     }
 
-    /// Where the batch begins that holds an offset.
+    /// The file position of the batch that contains an offset.
     fn place(&self, offset: Offset) -> Result<Position, LogError> {
         let before = self.segments().filter(|segment| segment.base <= offset);
         let Some(segment) = before.last() else {
-            return Err(super::corrupt(&self.dir, 0, "it begins later"));
+            return Err(super::corrupt(&self.dir, 0, "the offset is before the first segment"));
         };
         let mark = segment.index.before(offset);
         let range = mark.map_or(0, |mark| mark.position as u64)..segment.bytes;
@@ -80,7 +80,7 @@ impl Log {
         Ok(position(segment.base, at))
     }
 
-    /// First said, then done, the newest segment first: whatever a crash leaves of it is a log that nobody relies on.
+    /// Lowers the bounds and the recovery point first, then deletes segments from the newest. A crash leaves a valid log prefix.
     fn cut_at(&mut self, last: Position) -> Result<(), LogError> {
         let base = last.segment as Offset;
         self.bounds(self.start, base)?;
@@ -91,7 +91,7 @@ impl Log {
             .into_iter()
             .rev()
             .try_for_each(|later| recover::remove(&self.disk, &self.dir, later));
-        // Its length may be the same again some day, and what was noted of it would be taken for true.
+        // The segment may reach the same length again, and its stale summary would then be trusted.
         let removed = removed.and_then(|()| tail::forget(&*self.disk, &self.dir, base));
         removed.map_err(|source| failed(&self.dir, source))?;
         let path = segment::path(&self.dir, base);

@@ -1,11 +1,11 @@
-//! Which leader took which records: what replicas and consumers compare to find where their copies part (KIP-101).
+//! The leader epoch cache. Replicas and consumers use it to find where their logs diverge (KIP-101).
 
 use crate::Offset;
 
 quorate_kafka::message! {
-    /// A leader's time.
+    /// A leader epoch and its start offset.
     struct Epoch {
-        /// Its number.
+        /// The leader epoch.
         epoch: i32,
         /// The offset of its first record.
         start: i64,
@@ -17,12 +17,12 @@ quorate_kafka::message! {
 pub struct Epochs(pub Vec<Epoch>);
 
 impl Epochs {
-    /// A leader takes records from `start` on.
+    /// Records that an epoch starts at offset `start`.
     pub fn begin(&mut self, epoch: i32, start: Offset) {
         if self.0.last().is_some_and(|last| last.epoch >= epoch) {
             return;
         }
-        // A leader that took nothing leaves no trace.
+        // Epochs without records are dropped.
         self.0.retain(|known| known.start < start);
         self.0.push(Epoch { epoch, start });
     }
@@ -33,8 +33,8 @@ impl Epochs {
         Some(self.0[after.checked_sub(1)?].epoch)
     }
 
-    /// The latest epoch up to this one that has records, and the offset behind its last one; `end` is the log's. None if the log
-    /// knows nothing that old.
+    /// The largest epoch up to this one that has records, and its end offset. `end` is the log end offset. Returns `None` if all
+    /// known epochs are newer.
     pub fn end_of(&self, epoch: i32, end: Offset) -> Option<(i32, Offset)> {
         let after = self.0.partition_point(|known| known.epoch <= epoch);
         let found = &self.0[after.checked_sub(1)?];
@@ -42,7 +42,7 @@ impl Epochs {
         Some((found.epoch, next.map_or(end, |next| next.start)))
     }
 
-    /// Forgets what ended before `start`.
+    /// Drops the epochs that ended before the log start offset.
     pub fn cut(&mut self, start: Offset) {
         let after = self.0.partition_point(|known| known.start <= start);
         self.0.drain(..after.saturating_sub(1));

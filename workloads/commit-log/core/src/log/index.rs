@@ -1,34 +1,34 @@
-//! Where in a segment an offset or a time is, to within [`EVERY`] bytes.
+//! A segment's sparse offset and time index, with one entry per [`INDEX_INTERVAL_BYTES`].
 
 use quorate_kafka::BatchHead;
 
 use crate::{Millis, Offset};
 
-/// There is a mark every so many bytes.
+/// The distance between index entries.
 pub const EVERY: u64 = 64 << 10;
 
 quorate_kafka::message! {
-    /// A batch that can be found at once.
+    /// An index entry, which points to a batch.
     struct Mark {
         /// The offset of its first record.
         offset: i64,
-        /// Where it begins.
+        /// Its byte position in the segment.
         position: i64,
-        /// The newest timestamp of all that is before it.
+        /// The largest timestamp before it in the segment.
         newest_before: i64,
     }
 
-    /// The marks of a segment, the first one at its beginning.
+    /// The index of a segment. The first entry points to the first batch.
     struct Index {
-        /// In their order.
+        /// The entries, in offset order.
         marks: Vec<Mark>,
-        /// The newest timestamp of all.
+        /// The largest timestamp in the segment.
         newest: i64 = i64::MIN,
     }
 }
 
 impl Index {
-    /// Takes notice of the batch at `position`, which is the last one.
+    /// Indexes the batch that was appended at `position`.
     pub fn learn(&mut self, position: u64, head: &BatchHead) {
         let due = self.marks.last().map(|mark| mark.position as u64 + EVERY);
         if due.is_none_or(|due| position >= due) {
@@ -41,12 +41,12 @@ impl Index {
         self.newest = self.newest.max(head.newest_timestamp);
     }
 
-    /// The last mark that is not behind `offset`: the batch of the offset begins less than [`EVERY`] bytes after it.
+    /// The last entry at or before `offset`. The offset's batch starts less than [`INDEX_INTERVAL_BYTES`] after it.
     pub fn before(&self, offset: Offset) -> Option<&Mark> {
         self.last(|mark| mark.offset <= offset)
     }
 
-    /// The last mark before which all is older than `time`.
+    /// The last entry before which all records are older than `time`.
     pub fn before_time(&self, time: Millis) -> Option<&Mark> {
         self.last(|mark| mark.newest_before < time)
     }

@@ -1,18 +1,20 @@
-//! The log of a partition: batches as they came, in segments.
+//! The log of a partition: record batches, stored as received, in segment files.
 //!
-//! What is appended is durable when a [`Flush`] has reached it. That waits for the disk, and so is apart from the log: one round
-//! of them serves all partitions of a broker while these go on.
+//! Appended records are durable once a [`Flush`] covers them. A flush runs without holding the log, so one round of fsyncs serves
+//! all partitions of a broker while appends continue.
 //!
-//! # What a restart can tell, and what it cannot
-//! A crash tears what no flush covered, and nothing else. A segment that another follows was flushed whole, so any damage in it is
-//! **corruption**, and so is damage in the last one before what `synced` says was durable. The log says which file and byte, and
-//! is not opened: nothing is cut that anybody may rely on. All other damage at the very end is a torn tail and is cut. `synced` is
-//! exact when the process died, and may be some seconds old after a power loss: damage of another kind to just these seconds is
-//! taken for a torn tail. So after a power loss no log is trusted before it was held against others: see [`crate::cluster`].
-//! Where there are none that have it all, a flush **vouches**: it syncs the note too, after the records, and that is exact then.
+//! # Torn writes and corruption
+//! A crash can tear only what no flush covered. A closed segment was flushed completely, so any damage in it is **corruption**.
+//! So is damage in the active segment before the **recovery point** in the `synced` file. Recovery then reports the file and byte
+//! and does not open the log: it never truncates records that may have been acknowledged. Damage after the recovery point is a
+//! torn tail and is truncated.
 //!
-//! Batches have checksums of their own, which leave out offset and epoch: those are held against their neighbours whenever a batch
-//! is read.
+//! The recovery point is exact after a process crash, but may be a few seconds old after a power loss. Corruption within those
+//! seconds looks like a torn tail. After a power loss a log is therefore compared with other replicas before it is trusted (see
+//! [`crate::cluster`]). A sole in-sync replica has no such peer, so its flushes **checkpoint**: they sync the recovery point
+//! after the records.
+//!
+//! The batch checksum excludes the offset and leader epoch. Every read validates them against the adjacent batches.
 
 mod bounds;
 mod clean;
@@ -52,64 +54,64 @@ pub use read::Found;
 pub use retain::Retention;
 pub use scrub::Scrub;
 
-/// A larger batch is not copied for its first bytes: to write twice costs less.
+/// A smaller batch is copied to patch its header. For a larger one, two writes cost less.
 const SMALL: usize = 4 << 10;
 
-/// A log, and whoever writes it.
+/// A partition's log and its writer.
 pub struct Log {
     disk: Disk,
     dir: PathBuf,
     segment_bytes: u64,
-    /// The oldest offset that is read.
+    /// The log start offset.
     start: Offset,
-    /// The segments that are finished, the oldest first.
+    /// The closed segments, oldest first.
     finished: VecDeque<Segment>,
     tail: Tail,
-    /// The last segment.
+    /// The active segment.
     file: Box<dyn File>,
-    /// The same file once more; a [`Flush`] has it while it is under way.
+    /// A second handle to the active segment. An in-flight [`Flush`] holds it.
     to_flush: Option<Box<dyn File>>,
-    /// Everything below is durable.
+    /// Records below this offset are durable.
     flushed: Offset,
-    /// The same in bytes, and of which segment.
+    /// The base offset and byte length of the flushed part of a segment.
     flushed_bytes: (Offset, u64),
-    /// Below it no damage is taken for a torn tail, even after a power loss.
+    /// The durable recovery point. Damage below it is never taken for a torn tail, even after a power loss.
     vouched: Offset,
     witness: Witness,
-    /// See [`Bounds`].
+    /// The cleaner checkpoint; see [`Bounds`].
     cleaned: Offset,
-    /// See [`Bounds`].
+    /// The tombstone horizon; see [`Bounds`].
     forgotten: Offset,
-    /// The last segment is to be followed by another, and the disk had no room for that.
+    /// A segment roll failed because the disk was full, and must be retried before the next append.
     is_finished: bool,
     has_failed: bool,
-    /// What [`Flush`]es are known by: one that was begun before the log was cut says nothing of it.
+    /// Identifies this opening of the log. A [`Flush`] that started before a truncation is ignored.
     life: Arc<()>,
 }
 
-/// Makes a log durable up to where it was when this was begun.
+/// An fsync job for the records that were appended when it started.
 pub struct Flush {
     life: Arc<()>,
     file: Box<dyn File>,
     segment: Offset,
     bytes: u64,
     end: Offset,
-    /// If it vouches.
+    /// Set if the flush also checkpoints the recovery point.
     witness: Option<Witness>,
 }
 
 impl Flush {
-    /// Waits for the disk.
+    /// Syncs the segment. Blocks.
     ///
     /// # Errors
-    /// The disk refused, and nobody knows what it has.
+    /// The sync failed, and the file's contents are unknown.
     pub fn run(&mut self) -> io::Result<()> {
         self.file.sync()?;
         let Some(witness) = &self.witness else {
             return Ok(());
         };
         match witness.vouch(position(self.segment, self.bytes)) {
-            // It will have room again, and another flush vouches then.
+            // A later flush checkpoints once the disk has space.
             Err(error) if is_full(&error) => {
                 self.witness = None;
                 Ok(())
@@ -120,10 +122,10 @@ impl Flush {
 }
 
 impl Log {
-    /// Makes an empty log in a folder of its own, durably; its first record will have the offset `first`.
+    /// Durably creates an empty log in its own directory, starting at offset `first`.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn create(disk: &Disk, dir: &Path, first: Offset) -> Result<(), LogError> {
         let made = disk.create_dir_all(dir);
         let made = made.and_then(|()| disk.create(&segment::path(dir, first)));
@@ -137,10 +139,10 @@ impl Log {
         bounds.write(&**disk, dir)
     }
 
-    /// Opens a log that was created, and says how many bytes of a torn tail were cut. All that it holds is durable, and vouched for.
+    /// Recovers a log. Also returns the bytes truncated as a torn tail. All remaining records are durable and checkpointed.
     ///
     /// # Errors
-    /// The disk refused, or what it holds is damaged.
+    /// An I/O error, or corrupt data.
     pub fn open(
         disk: Disk,
         dir: PathBuf,
@@ -150,38 +152,38 @@ impl Log {
         recover::open(disk, dir, segment_bytes, now)
     }
 
-    /// From now on segments are that large.
+    /// Sets `segment.bytes`.
     pub fn divide(&mut self, segment_bytes: u64) {
         self.segment_bytes = segment_bytes;
     }
 
-    /// The oldest offset that is read.
+    /// The log start offset.
     pub fn start(&self) -> Offset {
         self.start
     }
 
-    /// The offset of the next record.
+    /// The log end offset: the offset of the next record.
     pub fn end(&self) -> Offset {
         self.tail.end
     }
 
-    /// Everything below is durable.
+    /// Records below this offset are durable.
     pub fn flushed(&self) -> Offset {
         self.flushed
     }
 
-    /// Everything below is durable, and a restart would tell any damage to it.
+    /// Records below this offset are durable, and recovery would report any damage to them as corruption.
     pub fn vouched(&self) -> Offset {
         self.vouched
     }
 
-    /// How much is not durable.
+    /// The bytes that are not yet durable.
     pub fn unflushed_bytes(&self) -> u64 {
         let ((base, flushed), last) = (self.flushed_bytes, &self.tail.segment);
         last.bytes - if base == last.base { flushed } else { 0 }
     }
 
-    /// Whether it can go on.
+    /// Whether the log still accepts operations.
     pub fn is_usable(&self) -> bool {
         !self.has_failed
     }
@@ -191,28 +193,28 @@ impl Log {
         self.segments().map(|segment| segment.bytes).sum()
     }
 
-    /// Judges a batch by what its producer sent before. If it is here already: the offset of its last record.
+    /// Checks an idempotent producer's sequence. For a duplicate batch, returns the last offset of the original.
     ///
     /// # Errors
-    /// The batch is older than it may be, or others are missing before it.
+    /// The producer epoch is fenced, or the sequence is out of order.
     pub fn check_sequence(&self, head: &BatchHead) -> Result<Option<Offset>, ErrorCode> {
         self.tail.producers.check(head)
     }
 
-    /// The epoch of the last record; none: there was never one.
+    /// The leader epoch of the last record; `None` if there never was one.
     pub fn last_epoch(&self) -> Option<i32> {
         self.tail.epochs.0.last().map(|last| last.epoch)
     }
 
-    /// The end of an epoch; see [`epochs::Epochs::end_of`].
+    /// The end offset of an epoch; see [`epochs::LeaderEpochCache::end_offset_for`].
     pub fn end_of_epoch(&self, epoch: i32) -> Option<(i32, Offset)> {
         self.tail.epochs.end_of(epoch, self.tail.end)
     }
 
-    /// Appends a batch that a client sent to the leader of this epoch. Answers the offset of its first record.
+    /// Appends a batch in this leader epoch and returns its base offset.
     ///
     /// # Errors
-    /// The disk refused. Where it was only full, the log can go on.
+    /// An I/O error. The log stays usable if the disk was only full.
     pub fn append(
         &mut self,
         batch: &Batch<'_>,
@@ -229,7 +231,7 @@ impl Log {
         let at = self.tail.segment.bytes;
         let written = write_placed(&mut *self.file, at, &head.placed(), batch.bytes);
         if let Err(error) = written {
-            // What was written in part must not be there when a shorter batch follows.
+            // A partial write must not remain behind a shorter batch that is appended later.
             let cut = self.file.set_len(at);
             self.has_failed |= error.kind() != ErrorKind::StorageFull || cut.is_err();
             return Err(self.failed(error));
@@ -238,7 +240,8 @@ impl Log {
         Ok(head.base_offset)
     }
 
-    /// Begins to make all that was appended durable, and to vouch for it if that is asked; nothing if that is so, or under way.
+    /// Starts a flush of all appended records, optionally with a checkpoint. Returns `None` if none is needed or one is in
+    /// flight.
     pub fn begin_flush(&mut self, vouches: bool) -> Option<Flush> {
         let done = if vouches { self.vouched } else { self.flushed };
         if self.has_failed || done == self.tail.end {
@@ -254,10 +257,10 @@ impl Log {
         })
     }
 
-    /// Takes a flush back, and what became of it.
+    /// Applies the result of a flush.
     ///
     /// # Errors
-    /// It failed: the log cannot go on.
+    /// The flush failed. The log is unusable afterwards.
     pub fn end_flush(&mut self, flush: Flush, became: io::Result<()>) -> Result<(), LogError> {
         if !Arc::ptr_eq(&flush.life, &self.life) {
             return Ok(());
@@ -266,7 +269,7 @@ impl Log {
         if flush.witness.is_some() {
             self.vouched = flush.end;
         }
-        // Of an older segment all was flushed when the next one began.
+        // An older segment was flushed completely when it was rolled.
         if flush.segment == self.tail.segment.base {
             self.to_flush = Some(flush.file);
             self.flushed = self.flushed.max(flush.end);
@@ -275,20 +278,20 @@ impl Log {
         Ok(())
     }
 
-    /// Ends the log so that the next start need not read it.
+    /// Closes the log cleanly, so that the next start need not scan it.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn close(mut self) -> Result<(), LogError> {
         self.live()?;
         self.flush_here()?;
-        // Durably: nobody is asked after such an end whether something is missing.
+        // Checkpoint durably: after a clean shutdown the log is not compared with other replicas.
         let last = &self.tail.segment;
         self.witness.vouch(position(last.base, last.bytes))?;
         self.tail.summarize(&*self.disk, &self.dir)
     }
 
-    /// Finishes the last segment and begins another. Where the disk is full, nothing is appended until that can be done.
+    /// Rolls a new segment. If the disk is full, appends fail until the roll succeeds.
     fn next_segment(&mut self) -> Result<(), LogError> {
         self.flush_here()?;
         self.is_finished = true;
@@ -302,7 +305,7 @@ impl Log {
         self.tail.summarize(&*self.disk, &self.dir)?;
         let path = segment::path(&self.dir, self.tail.end);
         let file = match self.disk.create(&path) {
-            // From the last time that this was tried.
+            // Left over from an earlier attempt.
             Err(error) if error.kind() == ErrorKind::AlreadyExists => self.disk.open(&path),
             created => created,
         };
@@ -346,7 +349,7 @@ impl Log {
         self.finished.iter().chain([&self.tail.segment])
     }
 
-    /// Nobody knows what a failed write or sync has left: whoever fails once is opened again, or never.
+    /// Fails after any failed write or sync, because the file's state is unknown until the log is reopened.
     fn live(&self) -> Result<(), LogError> {
         match self.has_failed {
             true => Err(LogError::Poisoned),
@@ -364,7 +367,7 @@ impl Log {
     }
 }
 
-/// Writes a batch with another beginning.
+/// Writes a batch with its header prefix replaced.
 fn write_placed(file: &mut dyn File, at: u64, placed: &[u8], batch: &[u8]) -> io::Result<()> {
     let rest = &batch[placed.len()..];
     if rest.len() < SMALL {

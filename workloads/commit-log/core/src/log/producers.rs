@@ -1,4 +1,4 @@
-//! What producers have sent last: a batch that comes a second time is there once, and one that is missing is missed.
+//! Idempotent producer state: deduplicates retried batches and detects sequence gaps.
 
 use std::collections::BTreeMap;
 
@@ -6,33 +6,33 @@ use quorate_kafka::{BatchHead, ErrorCode, NO_PRODUCER};
 
 use crate::{Millis, Offset};
 
-/// So many batches of a producer may be under way at a time, as Kafka's clients know.
+/// Batches remembered per producer. Kafka clients keep at most this many in flight.
 const REMEMBERED: usize = 5;
-/// A producer that was silent for so long begins anew.
+/// `producer.id.expiration.ms`: an idle producer's state is dropped after this time.
 const FORGOTTEN_AFTER: Millis = 24 * 3600 * 1000;
-/// A log knows no more producers: then the tenth of them begins anew that has been silent for longest.
+/// Limit on producers per log. Above it, the least recently active tenth is evicted.
 const MOST: usize = 10_000;
 
 quorate_kafka::message! {
-    /// A producer.
+    /// The state of one producer.
     struct Producer {
         /// Its id.
         id: i64,
         /// Its epoch.
         epoch: i16,
-        /// When it sent last.
+        /// When it last appended.
         seen: i64,
         /// Its last batches, the oldest first.
         sent: Vec<Sent>,
     }
 
-    /// A batch.
+    /// The sequence range of an appended batch.
     struct Sent {
-        /// The producer's number for the first record.
+        /// The first sequence number.
         first: i32,
-        /// That for the last one.
+        /// The last sequence number.
         last: i32,
-        /// The offset of the last one.
+        /// The offset of the last record.
         offset: i64,
     }
 }
@@ -42,7 +42,7 @@ quorate_kafka::message! {
 pub struct Producers(BTreeMap<i64, Producer>);
 
 impl Producers {
-    /// Judges a batch that a client sends. If it is here already: the offset of its last record.
+    /// Checks a batch's epoch and sequence. For a duplicate, returns the last offset of the original.
     pub fn check(&self, head: &BatchHead) -> Result<Option<Offset>, ErrorCode> {
         let Some(known) = self.0.get(&head.producer) else {
             return Ok(None);
@@ -59,7 +59,7 @@ impl Producers {
                 return Ok(Some(sent.offset));
             }
             let before = known.sent.last().map_or(-1, |sent| sent.last);
-            // After the highest number comes 0.
+            // Sequences wrap from `i32::MAX` to 0.
             before.checked_add(1).unwrap_or(0)
         };
         match first == expected {
@@ -68,7 +68,7 @@ impl Producers {
         }
     }
 
-    /// Remembers a batch of the log.
+    /// Records an appended batch.
     pub fn learn(&mut self, head: &BatchHead, now: Millis) {
         if head.producer == NO_PRODUCER {
             return;
@@ -88,7 +88,7 @@ impl Producers {
         (producer.id, producer.epoch) = (head.producer, head.producer_epoch);
         producer.seen = now;
         if self.0.len() > MOST {
-            // By offsets, which are the same in all replicas.
+            // Evict by offset, so that all replicas evict the same producers.
             let last = |producer: &Producer| producer.sent.last().map(|sent| sent.offset);
             let mut all: Vec<_> = self.0.values().map(last).collect();
             let (_, oldest, _) = all.select_nth_unstable(MOST / 10);
@@ -96,13 +96,13 @@ impl Producers {
         }
     }
 
-    /// Forgets those who have been silent for long.
+    /// Drops the state of idle producers.
     pub fn expire(&mut self, now: Millis) {
         self.0
             .retain(|_, producer| producer.seen > now - FORGOTTEN_AFTER);
     }
 
-    /// For the disk.
+    /// A snapshot for the segment summary.
     pub fn to_vec(&self) -> Vec<Producer> {
         self.0.values().cloned().collect()
     }
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(
             producers.check(&head(0, 77, 1, 0)),
             Ok(None),
-            "nobody knows what was before"
+            "an unknown producer may start at any sequence"
         );
         for at in 0..7 {
             let next = head(0, at * 3, 3, i64::from(at) * 3);
@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(
             producers.check(&head(0, 3, 3, 21)),
             gap,
-            "too old to be known"
+            "too old to deduplicate"
         );
         assert_eq!(producers.check(&head(0, 6, 3, 21)), Ok(Some(8)));
         assert_eq!(

@@ -1,5 +1,5 @@
-//! Reading: whole batches, in one contiguous range of the log. Other logs have lost records to readers who went on with the next
-//! segment when a batch of this one did not fit any more; here nobody reads from two segments at a time.
+//! Log reads and timestamp lookups. A read returns whole, contiguous batches from one segment. Other logs have lost records by
+//! continuing with the next segment when a batch did not fit.
 
 use std::ops::ControlFlow;
 
@@ -13,21 +13,21 @@ use super::{Log, MOST_UNPACKED, corrupt, failed};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
-/// A record that was looked for.
+/// The result of a timestamp lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
     /// Its offset.
     pub offset: Offset,
-    /// Its time.
+    /// Its timestamp.
     pub timestamp: Millis,
 }
 
 impl Log {
-    /// Whole batches, the first of which holds the offset `from`; all of them below `limit`, and no more than `most` bytes. With
-    /// `at_least_one` the first may be larger.
+    /// Reads whole batches below `limit`, starting with the one that contains `from`, up to the size limit. With `at_least_one`
+    /// the first batch may exceed it.
     ///
     /// # Errors
-    /// The disk refused, or what it holds is damaged.
+    /// An I/O error, or corrupt data.
     pub fn read(
         &self,
         from: Offset,
@@ -53,7 +53,7 @@ impl Log {
         let room = EVERY as usize + most.max(BatchHead::BYTES);
         let mut bytes = self.bytes_at(segment, position, room)?;
         let mut begin = 0;
-        // The heads alone lead to the batch that holds the offset; that they follow each other shows that they are right.
+        // Walk the headers to the batch that contains the offset. Consecutive offsets validate them.
         loop {
             let at = position + begin as u64;
             let rest = bytes.get(begin..).unwrap_or_default();
@@ -75,7 +75,7 @@ impl Log {
             let at = position + end as u64;
             let batch = match Batch::first(&bytes[end..]) {
                 Ok(batch) => batch,
-                // It ends behind what was read; if it ends behind the segment, it is none.
+                // The batch extends past the buffer. If it extended past the segment, it would be corrupt.
                 Err(BadBatch::Short { needs })
                     if at == segment.bytes || at + needs as u64 <= segment.bytes =>
                 {
@@ -98,20 +98,20 @@ impl Log {
             let more = self.read(next.base, limit, 0, true)?;
             return Ok([&bytes[begin..end], &more[..]].concat().into());
         }
-        // A part keeps all that was read in memory until its client has it.
+        // A slice keeps the whole buffer alive until it is sent, so a small result is copied.
         Ok(match 2 * (end - begin) < bytes.len() {
             true => Bytes::copy_from_slice(&bytes[begin..end]),
             false => Bytes::from(bytes).slice(begin..end),
         })
     }
 
-    /// The head of the first batch of a segment that has one.
+    /// The header of the first batch of a non-empty segment.
     pub(super) fn first_head(&self, segment: &Segment) -> Result<BatchHead, LogError> {
         let head = BatchHead::read(&self.bytes_at(segment, 0, BatchHead::BYTES)?);
         head.map_err(|bad| corrupt(&segment::path(&self.dir, segment.base), 0, bad.to_string()))
     }
 
-    /// The time of the newest record.
+    /// The largest timestamp in the segment indexes.
     pub fn newest(&self) -> Millis {
         let newest = self.segments().map(|segment| segment.index.newest);
         newest.max().unwrap_or(Millis::MIN)
@@ -120,7 +120,7 @@ impl Log {
     /// The first record that is not older than `time`.
     ///
     /// # Errors
-    /// The disk refused, or what it holds is damaged.
+    /// An I/O error, or corrupt data.
     pub fn find(&self, time: Millis) -> Result<Option<Found>, LogError> {
         for segment in self
             .segments()
@@ -152,14 +152,14 @@ impl Log {
         Ok(None)
     }
 
-    /// What its checksum does not cover.
+    /// Validates the offset and leader epoch, which the checksum does not cover.
     fn check_place(&self, head: &BatchHead, expected: Offset) -> Result<(), String> {
         if head.base_offset != expected {
-            return Err(format!("offset {} stands for {expected}", head.base_offset));
+            return Err(format!("found offset {}, expected {expected}", head.base_offset));
         }
         match self.tail.epochs.at(expected) {
             Some(epoch) if epoch != head.leader_epoch => {
-                Err(format!("epoch {} stands for {epoch}", head.leader_epoch))
+                Err(format!("found leader epoch {}, expected {epoch}", head.leader_epoch))
             }
             _ => Ok(()),
         }
@@ -171,12 +171,12 @@ impl Log {
         let read = self.with_file(segment, |file| file.read_at(at, &mut bytes))?;
         if read < bytes.len() {
             let path = segment::path(&self.dir, segment.base);
-            return Err(corrupt(&path, at + read as u64, "the file ends there"));
+            return Err(corrupt(&path, at + read as u64, "unexpected end of file"));
         }
         Ok(bytes)
     }
 
-    /// Does something with the file of a segment.
+    /// Calls `act` with a segment's file.
     pub(super) fn with_file<T>(
         &self,
         segment: &Segment,
@@ -204,7 +204,7 @@ fn first_since(batch: &Batch<'_>, time: Millis, start: Offset) -> Option<Found> 
             found = Some(Found { offset, timestamp });
         }
     });
-    // Who begins too early misses nothing.
+    // If the records are unreadable, return the start of the batch: a consumer that starts too early misses nothing.
     found.or((!is_read).then_some(Found {
         offset: head.base_offset.max(start),
         timestamp: head.base_timestamp,

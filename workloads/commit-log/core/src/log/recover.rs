@@ -1,4 +1,4 @@
-//! What a restart makes of the files that it finds. The rules stand in the [module's](super) documentation.
+//! Log recovery at startup. The [parent module](super) explains how it tells a torn tail from corruption.
 
 use std::collections::VecDeque;
 use std::io;
@@ -13,7 +13,7 @@ use super::witness::Witness;
 use super::{Log, clean, corrupt, failed, position, segment, tail};
 use crate::{Millis, Offset};
 
-/// So much is written again at a time.
+/// Bytes per rewrite.
 const PIECE: u64 = 1 << 20;
 
 pub fn open(
@@ -23,12 +23,12 @@ pub fn open(
     now: Millis,
 ) -> Result<(Log, u64), LogError> {
     let bounds = Bounds::read(&*disk, &dir)?;
-    // Before the folder is synced: a note that vouches must have a durable name.
+    // Open it before the directory is synced: a checkpoint needs a durable directory entry.
     let (mut synced, reached) = Synced::open(&disk, &dir)?;
     let bases = segments(&disk, &dir, &bounds)?;
     let (mut tail, mut finished) = (Tail::new(bases[0]), VecDeque::new());
     for base in &bases[..bases.len() - 1] {
-        // Its records are in the one before: a crash kept it from going.
+        // Left over from a compaction that crashed after merging it into the previous segment.
         if *base < tail.end {
             remove(&disk, &dir, *base).map_err(|source| failed(&dir, source))?;
             continue;
@@ -47,12 +47,12 @@ pub fn open(
     let mut torn = 0;
     let is_recalled = tail.recall(&*disk, &dir, length);
     if is_recalled {
-        // It may have been longer since that was noted.
+        // The segment may have grown after the summary was written, and then lost that part.
         check_reached(&path, last, length, reached, None)?;
     } else {
         let scanned = segment::scan(&*file, 0..length, &mut |_, batch| tail.find(batch, now));
         let (end, damage) = scanned.map_err(io)?;
-        // Told before the tail is touched: what is refused stays as it is.
+        // Check before truncating, so that a corrupt log is left untouched.
         check_reached(&path, last, end, reached, damage)?;
         let durable = reached.filter(|reached| reached.segment == last as u64);
         let durable = durable.map_or(0, |reached| reached.offset);
@@ -89,10 +89,10 @@ pub fn open(
     Ok((log, torn))
 }
 
-/// The bases of all segments, at least one. Those that were to go when the process ended go now.
+/// The base offsets of all segments, at least one. Completes deletions that a crash interrupted.
 fn segments(disk: &Disk, dir: &Path, bounds: &Bounds) -> Result<Vec<Offset>, LogError> {
     let io = |source| failed(dir, source);
-    // A name that a crash left without a sync must not vanish in the next one.
+    // Directory entries that one crash left unsynced must survive the next.
     disk.sync_dir(dir).map_err(io)?;
     clean::remove_unfinished(disk, dir).map_err(io)?;
     let names = disk.list(dir).map_err(io)?;
@@ -113,7 +113,7 @@ fn segments(disk: &Disk, dir: &Path, bounds: &Bounds) -> Result<Vec<Offset>, Log
     Ok(bases)
 }
 
-/// Removes a segment with all that is kept of it.
+/// Deletes a segment and its summary.
 pub fn remove(disk: &Disk, dir: &Path, base: Offset) -> io::Result<()> {
     disk.remove(&segment::path(dir, base))?;
     tail::forget(&**disk, dir, base)
@@ -143,7 +143,7 @@ fn read_finished(
     }
 }
 
-/// That nothing is missing which was durable.
+/// Checks that the log reaches the recovery point.
 fn check_reached(
     path: &Path,
     last: Offset,
@@ -155,16 +155,16 @@ fn check_reached(
     let Some(lost) = reached.filter(|reached| *reached > found) else {
         return Ok(());
     };
-    let why = damage.unwrap_or_else(|| "the file ends there".into());
+    let why = damage.unwrap_or_else(|| "unexpected end of file".into());
     let why = format!(
-        "{why}, and all was durable up to byte {} of segment {}",
+        "{why}, but the log was durable up to byte {} of segment {}",
         lost.offset, lost.segment
     );
     Err(corrupt(path, end, why))
 }
 
-/// Makes the file end there, durably. What was not surely durable is written again, not only synced: if a sync of the process's
-/// earlier life failed, its pages may be clean in the page cache and absent on the disk.
+/// Truncates the file to `end` and makes it durable. Bytes after `durable` are rewritten, not only synced: after a failed fsync
+/// in an earlier process, their pages may be clean in the page cache but absent on disk.
 fn settle(file: &mut dyn File, durable: u64, end: u64) -> io::Result<()> {
     let mut bytes = Vec::new();
     let mut at = durable;

@@ -1,4 +1,4 @@
-//! What is old goes, a segment at a time.
+//! Retention: deletes segments by age and size, and advances the log start offset.
 
 use quorate_store::LogError;
 
@@ -6,12 +6,12 @@ use super::segment::Segment;
 use super::{Log, failed, recover};
 use crate::{Millis, Offset};
 
-/// What of a log is kept.
+/// A log's retention limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
-    /// What is not older; none: all.
+    /// `retention.ms`; `None` is unlimited.
     pub age: Option<Millis>,
-    /// So many bytes at least; none: all.
+    /// `retention.bytes`: at least this much is kept. `None` is unlimited.
     pub bytes: Option<u64>,
 }
 
@@ -34,10 +34,10 @@ impl Log {
         Ok(time > 0 && segment.bytes > 0 && self.first_head(segment)?.newest_timestamp < time)
     }
 
-    /// Removes the segments that need not be kept, as far as all their records are below `limit`.
+    /// Deletes the segments that breach retention and lie entirely below `limit`.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn retain(&mut self, keep: Retention, limit: Offset, now: Millis) -> Result<(), LogError> {
         self.live()?;
         self.tail.producers.expire(now);
@@ -45,7 +45,7 @@ impl Log {
             let newest = segment.index.newest;
             keep.age.is_some_and(|age| newest < now.saturating_sub(age))
         };
-        // A segment that fills slowly, or not at all, must not keep its first records for ever.
+        // Roll a slow or idle segment, or its first records would never expire.
         if let Some(age) = keep.age
             && self.tail.segment.bytes > 0
             && self.first_head(&self.tail.segment)?.newest_timestamp < now.saturating_sub(age)
@@ -66,15 +66,15 @@ impl Log {
         self.start_at(start)
     }
 
-    /// Lets the log begin at an offset; the segments before it go.
+    /// Advances the log start offset and deletes the segments before it.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn start_at(&mut self, start: Offset) -> Result<(), LogError> {
         if start <= self.start {
             return Ok(());
         }
-        // First said, then done: a crash in between leaves files that the next start removes.
+        // Persist the start offset first. After a crash, recovery deletes the remaining files.
         self.bounds(start, self.tail.segment.base)?;
         self.start = start;
         self.tail.epochs.cut(start);

@@ -1,8 +1,7 @@
-//! Looking for damage while others still have what is damaged. Finished or not, a log is read and verified apart from itself, so much
-//! at a time.
+//! Scrubbing: verifies a log in chunks, off the event loop, to find corruption while other replicas still have the data.
 //!
-//! Segments go and are written anew meanwhile, so nothing is judged by that: what seems damaged the log reads once more itself, as it does
-//! for any reader, and says what it finds.
+//! Retention and compaction may replace segments during a scrub, so a failure is only a suspicion. The log confirms it with an
+//! ordinary read.
 
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
@@ -15,23 +14,23 @@ use super::{Log, segment};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
-/// So much is read at a time, and the rest of the last batch.
+/// Bytes per scrub step, rounded up to a whole batch.
 const PIECE: u64 = 8 << 20;
 
-/// Batches that are to be verified.
+/// A job that verifies a range of batches.
 pub struct Scrub {
     disk: Disk,
     path: PathBuf,
     range: Range<u64>,
     epochs: Epochs,
-    /// All before is verified.
+    /// Batches before this offset are verified.
     next: Offset,
     bytes: u64,
     is_suspicious: bool,
 }
 
 impl Scrub {
-    /// Reads and verifies them.
+    /// Reads and verifies the range. Blocks.
     pub fn run(&mut self) {
         let (begin, most) = (self.range.start, self.range.start + PIECE);
         let mut is_enough = false;
@@ -52,14 +51,14 @@ impl Scrub {
         self.is_suspicious = stopped.is_some() && !is_enough;
     }
 
-    /// How many were verified.
+    /// The bytes verified.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 }
 
 impl Log {
-    /// Begins to verify what there is from an offset on; nothing, if that is nothing.
+    /// Starts a scrub step at an offset. Returns `None` at the log end.
     pub fn begin_scrub(&self, from: Offset) -> Option<Scrub> {
         let from = from.max(self.start);
         let before = self.segments().filter(|segment| segment.base <= from);
@@ -76,10 +75,10 @@ impl Log {
         })
     }
 
-    /// Takes it back. Answers from where on the rest is to be verified.
+    /// Applies the result of a scrub step and returns the next offset to verify.
     ///
     /// # Errors
-    /// The disk refused, or what it holds is damaged.
+    /// An I/O error, or corrupt data.
     pub fn end_scrub(&mut self, scrub: &Scrub, now: Millis) -> Result<Offset, LogError> {
         if !scrub.is_suspicious {
             return Ok(scrub.next);

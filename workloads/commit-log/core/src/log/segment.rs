@@ -1,4 +1,4 @@
-//! A segment: a file of batches, one after the other, named after its first offset.
+//! A log segment: a file of consecutive batches, named after its base offset.
 
 use std::io;
 use std::ops::{ControlFlow, Range};
@@ -11,22 +11,22 @@ use super::index::Index;
 use crate::Offset;
 
 const SUFFIX: &str = ".log";
-/// So much is read at a time, if no batch is larger.
+/// Bytes per read, unless a batch is larger.
 const PIECE: u64 = 1 << 20;
 
-/// What is known of a segment.
+/// The in-memory metadata of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
     /// The offset of its first record.
     pub base: Offset,
-    /// The length of its batches.
+    /// Its size in bytes.
     pub bytes: u64,
-    /// Where they are.
+    /// Its offset and time index.
     pub index: Index,
 }
 
 impl Segment {
-    /// An empty one.
+    /// An empty segment.
     pub fn new(base: Offset) -> Self {
         Self {
             base,
@@ -41,14 +41,13 @@ pub fn path(dir: &Path, base: Offset) -> PathBuf {
     dir.join(format!("{base:020}{SUFFIX}"))
 }
 
-/// The first offset of the segment whose file has this name; none if it is another file.
+/// Parses the base offset from a segment's file name; `None` for other files.
 pub fn base_of(name: &str) -> Option<Offset> {
     let digits = name.strip_suffix(SUFFIX)?;
     (digits.len() == 20).then(|| digits.parse().ok())?
 }
 
-/// Shows the intact batches of a file to `visit`, each with its place. Answers where it stopped, and why if that is not the end
-/// of `range`.
+/// Visits the valid batches in `range` with their positions. Returns where it stopped, and the reason if that is before the end.
 pub fn scan(
     file: &dyn File,
     range: Range<u64>,
@@ -73,7 +72,7 @@ pub fn scan(
         };
         at += taken as u64;
         match bad {
-            // The rest of it lies behind what was read.
+            // The batch extends past the buffer.
             BadBatch::Short { needs }
                 if at + needs as u64 <= range.end && (taken > 0 || needs > bytes.len()) =>
             {

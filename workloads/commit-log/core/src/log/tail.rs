@@ -1,5 +1,5 @@
-//! All that is known at a log's end. It is learned batch by batch, from clients as from the disk, so that both know the same. Of
-//! a segment that is finished it is kept in a summary beside it, and a restart need not read the segment.
+//! The state at the log end: active segment, leader epochs and producer state. Appends and recovery update it through the same
+//! code. A closed segment has a snapshot of it in a summary file, so recovery need not scan the segment.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -15,11 +15,11 @@ use super::segment::Segment;
 use crate::{Millis, Offset, document};
 
 quorate_kafka::message! {
-    /// What was known when a segment was finished.
+    /// A snapshot of the log state at the end of a segment.
     struct Summary {
-        /// The length of its batches.
+        /// The segment's size in bytes.
         bytes: i64,
-        /// The offset behind its last record.
+        /// The offset after its last record.
         end: i64,
         /// Its index.
         index: Index,
@@ -31,25 +31,25 @@ quorate_kafka::message! {
 }
 
 impl Summary {
-    /// That of a segment, if it is of a file of this length. One that is not there, or damaged, only costs time.
+    /// Reads a segment's summary if it matches the file length. A missing or corrupt summary only costs a scan.
     pub fn read(disk: &dyn FileSystem, dir: &Path, base: Offset, bytes: u64) -> Option<Self> {
         let found = document::read::<Self>(disk, &path(dir, base));
         let found = found.ok().flatten();
         found.filter(|known| known.bytes as u64 == bytes)
     }
 
-    /// Keeps it for the next start.
+    /// Writes the summary file.
     pub fn write(&self, disk: &dyn FileSystem, dir: &Path, base: Offset) -> Result<(), LogError> {
         document::write(disk, &path(dir, base), self)
     }
 
-    /// The last offsets of all batches by which producers are known.
+    /// The last offsets of the batches in the producer state.
     pub fn remembered(&self) -> BTreeSet<Offset> {
         let batches = self.producers.iter().flat_map(|producer| &producer.sent);
         batches.map(|batch| batch.offset).collect()
     }
 
-    /// The same of a segment that ends with the same offset.
+    /// Adapts the summary to a compacted segment with the same end offset.
     pub fn of(self, segment: &Segment) -> Self {
         Self {
             bytes: segment.bytes as i64,
@@ -59,16 +59,16 @@ impl Summary {
     }
 }
 
-/// The state behind the last batch.
+/// The log state after the last batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tail {
-    /// The last segment.
+    /// The active segment.
     pub segment: Segment,
-    /// The offset of the next record.
+    /// The log end offset.
     pub end: Offset,
-    /// The leaders.
+    /// The leader epoch cache.
     pub epochs: Epochs,
-    /// The producers.
+    /// The idempotent producer state.
     pub producers: Producers,
 }
 
@@ -77,7 +77,7 @@ fn path(dir: &Path, base: Offset) -> PathBuf {
 }
 
 impl Tail {
-    /// That of a log whose first record will have this offset.
+    /// The state of an empty log that starts at this offset.
     pub fn new(first: Offset) -> Self {
         Self {
             segment: Segment::new(first),
@@ -87,7 +87,7 @@ impl Tail {
         }
     }
 
-    /// Takes notice of the next batch.
+    /// Updates the state for an appended batch.
     pub fn learn(&mut self, head: &BatchHead, now: Millis) {
         self.segment.index.learn(self.segment.bytes, head);
         self.segment.bytes += head.length as u64;
@@ -96,28 +96,28 @@ impl Tail {
         self.end = head.last_offset() + 1;
     }
 
-    /// Takes notice of a batch that was found on the disk, if it belongs there.
+    /// Validates and applies a batch during recovery.
     pub fn find(&mut self, batch: &Batch<'_>, now: Millis) -> ControlFlow<String> {
         let head = &batch.head;
         if head.base_offset != self.end {
-            let why = format!("offset {} follows, and not {}", head.base_offset, self.end);
+            let why = format!("found offset {}, expected {}", head.base_offset, self.end);
             return ControlFlow::Break(why);
         }
         let epoch = self.epochs.0.last().map_or(0, |last| last.epoch);
         if head.leader_epoch < epoch {
-            let why = format!("epoch {} follows on {epoch}", head.leader_epoch);
+            let why = format!("leader epoch {} follows the higher epoch {epoch}", head.leader_epoch);
             return ControlFlow::Break(why);
         }
         self.learn(head, now);
         ControlFlow::Continue(())
     }
 
-    /// Goes on with a new segment; answers the old one.
+    /// Starts a new active segment and returns the old one.
     pub fn next_segment(&mut self) -> Segment {
         std::mem::replace(&mut self.segment, Segment::new(self.end))
     }
 
-    /// Keeps what is known for the next start.
+    /// Writes the active segment's summary.
     pub fn summarize(&self, disk: &dyn FileSystem, dir: &Path) -> Result<(), LogError> {
         let summary = Summary {
             bytes: self.segment.bytes as i64,
@@ -129,7 +129,7 @@ impl Tail {
         summary.write(disk, dir, self.segment.base)
     }
 
-    /// Takes over what was known of the last segment, if its file is as long as it was then. Whether it did.
+    /// Loads the state from the segment's summary if the file length matches. Returns whether it did.
     pub fn recall(&mut self, disk: &dyn FileSystem, dir: &Path, bytes: u64) -> bool {
         let Some(known) = Summary::read(disk, dir, self.segment.base, bytes) else {
             return false;
@@ -143,7 +143,7 @@ impl Tail {
     }
 }
 
-/// Removes what was kept of a segment.
+/// Deletes a segment's summary.
 pub fn forget(disk: &dyn FileSystem, dir: &Path, base: Offset) -> std::io::Result<()> {
     disk.remove(&path(dir, base))
 }

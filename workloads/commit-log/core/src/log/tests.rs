@@ -54,7 +54,7 @@ fn batches(mut bytes: &[u8]) -> Vec<(Offset, Offset)> {
     found
 }
 
-/// The batches of the whole log, as a reader gets them who asks for so many bytes at a time.
+/// Reads the whole log with this size limit per read.
 fn all(log: &Log, most: usize) -> Result<Vec<(Offset, Offset)>, LogError> {
     let (mut found, mut next) = (Vec::new(), log.start());
     while next < log.end() {
@@ -275,7 +275,7 @@ fn a_flipped_bit_is_told_and_never_served_nor_cut() {
     for _ in 0..600 {
         let (file, bytes) = &files[rng.usize(..files.len())];
         let (byte, bit) = (rng.u64(..*bytes), rng.u8(..8));
-        // The epoch of the very last batch has no neighbour that could bear it out.
+        // No later batch can validate the epoch of the last one.
         if *file == files[files.len() - 1].0 && (last_batch + 12..last_batch + 16).contains(&byte) {
             continue;
         }
@@ -293,7 +293,7 @@ fn a_flipped_bit_is_told_and_never_served_nor_cut() {
 }
 
 proptest! {
-    /// In whichever of its files: damage is told, or each read leads on to the end.
+    /// After damage to any file, either corruption is reported or every read makes progress.
     #[test]
     fn no_bytes_make_it_panic(
         damage in prop::collection::vec((any::<Index>(), any::<Index>(), 0..8u8), 1..9),
@@ -316,7 +316,7 @@ proptest! {
             while next < log.end() {
                 let read = log.read(next, log.end(), 1000, true)?;
                 let last = Batch::first(&read).unwrap().head.last_offset();
-                assert!(last >= next, "{last} is read in the place of {next}");
+                assert!(last >= next, "a read at {next} ended at {last}");
                 next = last + 1;
             }
             Ok(())
@@ -356,7 +356,7 @@ fn what_is_old_or_too_much_goes() {
         bytes: None,
     };
     log.retain(by_age, 3, 25).unwrap();
-    assert!(log.start() <= 3, "above the limit all stays");
+    assert!(log.start() <= 3, "records above the limit are kept");
     log.retain(by_age, 30, 25).unwrap();
     assert!((10..=15).contains(&log.start()), "{}", log.start());
     let by_size = Retention {
@@ -374,7 +374,7 @@ fn what_is_old_or_too_much_goes() {
     assert_eq!(
         (log.start(), log.end(), log.bytes()),
         (30, 30, 0),
-        "an idle log gets empty"
+        "an idle log expires completely"
     );
     assert_eq!(append(&mut log, 1, 1).unwrap(), 30);
 }
@@ -419,7 +419,7 @@ fn a_full_disk_ends_nothing_and_a_failed_flush_does() {
     assert_eq!(
         open_with(&disk, 1000).unwrap().0.flushed(),
         2,
-        "written again"
+        "recovery rewrites the tail"
     );
 }
 
@@ -432,7 +432,7 @@ fn a_disk_without_room_for_a_segment_gets_one_later() {
         disk.fail_after(Some(room));
         for _ in 0..3 {
             assert!(append(&mut log, 1, 400).is_err());
-            assert!(append(&mut log, 1, 1).is_err(), "the segment is finished");
+            assert!(append(&mut log, 1, 1).is_err(), "the segment must be rolled first");
         }
         disk.fail_after(None);
         append(&mut log, 1, 400).unwrap();
@@ -469,7 +469,7 @@ fn what_is_cut_is_as_if_it_had_never_been_there() {
             appended.push((first, first));
             if let Some(flush) = under_way {
                 log.end_flush(flush, Ok(())).unwrap();
-                assert_eq!(log.flushed(), first, "seed {seed}: it is another log");
+                assert_eq!(log.flushed(), first, "seed {seed}: the flush predates the truncation");
             }
             match rng.u8(..4) {
                 0 => disk.kill(),

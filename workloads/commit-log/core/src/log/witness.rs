@@ -1,10 +1,10 @@
-//! The note of how far a log is durable, shared with the [`Flush`](super::Flush) that is under way.
+//! The recovery point: the position up to which a log is known to be durable.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate_store::{LogError, Position, Synced};
 
-/// See the module.
+/// A handle to the `synced` file, shared with the in-flight [`Flush`](super::Flush).
 #[derive(Clone)]
 pub struct Witness(Arc<Mutex<Option<Synced>>>);
 
@@ -13,17 +13,18 @@ impl Witness {
         Self(Arc::new(Mutex::new(Some(synced))))
     }
 
-    /// See [`Synced::note`]. If the disk refuses, the last note holds, which says less.
+    /// Advances the recovery point without an fsync. On an I/O error the previous, lower one stays valid.
     pub fn note(&self, position: Position) {
         let _ = self.with(|synced| synced.as_mut().map(|synced| synced.note(position)));
     }
 
-    /// See [`Synced::vouch`].
+    /// Advances the recovery point durably.
     pub fn vouch(&self, position: Position) -> Result<(), LogError> {
         self.with(|synced| synced.as_mut().map(|synced| synced.vouch(position)))
     }
 
-    /// See [`Synced::lower`]. It is the last word: a flush that began before would vouch for what is gone.
+    /// Lowers the recovery point for a truncation and closes the handle, so that an earlier flush cannot checkpoint truncated
+    /// records.
     pub fn lower(&self, position: Position) -> Result<(), LogError> {
         self.with(|synced| synced.take().map(|mut synced| synced.lower(position)))
     }

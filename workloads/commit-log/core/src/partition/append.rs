@@ -1,4 +1,4 @@
-//! What a leader takes from clients.
+//! The leader's append path: validates and appends a producer's batch.
 
 use quorate_kafka::{BadBatch, Batch, ErrorCode};
 
@@ -8,11 +8,11 @@ use crate::planted::planted;
 use crate::{Millis, Offset};
 
 impl Partition {
-    /// Appends the batch of a client. Answers the offset of its first record, and that behind its last one; what is here already
-    /// is not appended again. `until` says who must have it: if that cannot be, nothing is appended.
+    /// Appends a producer's batch and returns its base offset and end offset. A duplicate from an idempotent producer returns the
+    /// original offsets. With `acks=all`, nothing is appended while the ISR is below its minimum.
     ///
     /// # Errors
-    /// It is no batch that a client may send, this broker does not lead, or the disk refused.
+    /// The batch is invalid, this broker is not the leader, the ISR is too small, or an I/O error occurred.
     pub fn append(
         &mut self,
         records: &[u8],
@@ -58,21 +58,21 @@ impl Partition {
         self.judged(appended).map(|first| (first, end))
     }
 
-    /// Which records of a batch are to blame for [`ErrorCode::INVALID_RECORD`], by their places: a table takes none without a key.
+    /// The indexes of the records that caused [`ErrorCode::INVALID_RECORD`]: a compacted topic rejects records without a key.
     pub fn blamed(&self, records: &[u8]) -> Vec<i32> {
         let batch = Batch::first(records).ok();
         let batch = batch.filter(|_| self.compacts.is_some());
         batch.map_or_else(Vec::new, |batch| keyless(&batch))
     }
 
-    /// The time that records get which are appended now, unless they keep their own.
+    /// The log append time, if the topic uses `LogAppendTime`.
     pub fn append_time(&self, now: Millis) -> Option<Millis> {
         self.has_append_time.then_some(now)
     }
 }
 
-/// The batch with the time of its newest record in its head, if that is missing there. Some clients leave it to the broker, and what has
-/// no time would be older than any retention.
+/// A copy of the batch with its max timestamp filled in, if the header lacks it. Some clients leave that to the broker, and
+/// retention would delete such a batch at once.
 fn dated(batch: &Batch<'_>, now: Millis) -> Option<Vec<u8>> {
     if batch.head.newest_timestamp >= batch.head.base_timestamp.max(0) {
         return None;
@@ -84,7 +84,7 @@ fn dated(batch: &Batch<'_>, now: Millis) -> Option<Vec<u8>> {
     Some(batch.with_newest(if newest < 0 { now } else { newest }))
 }
 
-/// The places of records without a key.
+/// The indexes of the records without a key.
 fn keyless(batch: &Batch<'_>) -> Vec<i32> {
     let (mut keyless, mut place) = (Vec::new(), 0);
     batch.each(MOST_UNPACKED, |record, _| {

@@ -1,4 +1,4 @@
-//! What a leader knows of the others, and up to where everything is acknowledged.
+//! Leader state: follower progress, the high watermark, and ISR shrink and expansion.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,47 +6,47 @@ use crate::cluster::{Keepers, Position};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
-/// A replica, as it has told of itself in this epoch.
+/// A follower's progress in this leader epoch.
 #[derive(Clone, Debug)]
 struct Copy {
-    /// The process that told it.
+    /// The session of the follower's process.
     session: i64,
-    /// How far it is; none, as long as it has not said so.
+    /// Its last reported position; `None` before the first report.
     position: Option<Position>,
-    /// Everything below is on its disk, and the same as here; none, as long as nobody knows.
+    /// Its flushed offset; `None` unless its log is known to be a prefix of the leader's.
     flushed: Option<Offset>,
-    /// What it must reach to count as quick: the end of the log at that time.
+    /// The offset that it must reach to count as caught up: the log end offset at that time.
     mark: (Offset, Millis),
-    /// When it reached one last.
+    /// When it last caught up.
     reached: Option<Millis>,
 }
 
-/// See the module.
+/// The state of a partition's leader in one epoch.
 #[derive(Clone, Debug)]
 pub struct Lead {
     own: i32,
-    /// The epoch.
+    /// The leader epoch.
     pub epoch: i32,
     revision: i64,
-    /// With fewer in sync nothing is acknowledged.
+    /// `min.insync.replicas`.
     least: usize,
-    /// Nor as long as the group may have somebody lead who would lack it.
+    /// Whether a replica outside the ISR could still be elected. The high watermark does not advance until that is cleared.
     has_rivals: bool,
-    /// The end of the log when the epoch began: everything that was acknowledged before is below.
+    /// The log end offset when the epoch began. All records acknowledged earlier are below it.
     first: Offset,
     in_sync: BTreeSet<i32>,
-    /// Those who are about to be in sync. They count already, so that they have everything when they are.
+    /// Followers about to join the ISR. They already hold back the high watermark, so that they are complete when they join.
     joining: BTreeSet<i32>,
-    /// Those of them for whom the group was asked: from then on it may say so at any time.
+    /// Followers in a proposed ISR expansion, which may commit at any time.
     proposed: BTreeSet<i32>,
-    /// See [`Lead::is_alone`].
+    /// See [`LeaderState::is_sole_isr`].
     is_alone: bool,
     copies: BTreeMap<i32, Copy>,
     high_watermark: Option<Offset>,
 }
 
 impl Lead {
-    /// That of the leader of `keepers`, which has heard nobody yet, and whose log ends at `first`.
+    /// The state of a new leader whose log ends at this offset, before any follower has reported.
     pub fn new(keepers: &Keepers, least: usize, first: Offset) -> Self {
         Self {
             own: keepers.leader,
@@ -64,7 +64,7 @@ impl Lead {
         }
     }
 
-    /// The group has said who is in sync now. Nothing that was asked before can come true any more.
+    /// Applies a new partition state. Its revision invalidates all earlier ISR proposals.
     pub fn update(&mut self, keepers: &Keepers, least: usize) {
         self.revision = keepers.revision;
         self.least = least;
@@ -75,46 +75,47 @@ impl Lead {
         self.is_alone = keepers.in_sync.len() == 1;
     }
 
-    /// Whether nobody else is in sync, or the group may say so at any time. After a power loss there is no other log then to hold this
-    /// one against: it must vouch for what is acknowledged.
+    /// Whether the leader is the only ISR member, or has proposed that. No other log could verify this one after a power loss, so
+    /// it must checkpoint the recovery point before it acknowledges.
     pub fn is_alone(&self) -> bool {
         self.is_alone && !planted!(AloneWithoutWitness)
     }
 
-    /// Everything below is acknowledged; none, as long as nobody knows how far the leader before had come.
+    /// The high watermark; `None` until it is established in this epoch.
     pub fn high_watermark(&self) -> Option<Offset> {
         self.high_watermark
     }
 
-    /// Whether enough replicas are in sync to acknowledge anything.
+    /// Whether the ISR meets `min.insync.replicas`.
     pub fn has_enough(&self) -> bool {
         self.in_sync.len() >= self.least
     }
 
-    /// Everything that the leader before has acknowledged is below.
+    /// The epoch's start offset. All records acknowledged by earlier leaders are below it.
     pub fn first(&self) -> Offset {
         self.first
     }
 
-    /// The others that have said how far they are.
+    /// The followers that have reported a position.
     pub fn others(&self) -> impl Iterator<Item = (i32, &Position)> {
         let copies = self.copies.iter();
         copies.filter_map(|(broker, copy)| Some((*broker, copy.position.as_ref()?)))
     }
 
-    /// Where the first log begins of the others that are in sync; those that have not said so may begin anywhere.
+    /// The smallest log start offset among the followers in the ISR. One that has not reported counts as 0.
     pub fn least_start(&self) -> Option<Offset> {
         let others = self.in_sync.iter().filter(|one| **one != self.own);
         let starts = others.map(|one| self.position(*one).map_or(0, |position| position.start));
         starts.min()
     }
 
-    /// How far another one is, if it has said so.
+    /// A follower's last reported position.
     pub fn position(&self, broker: i32) -> Option<&Position> {
         self.copies.get(&broker)?.position.as_ref()
     }
 
-    /// A replica says how far it is. `agrees`: all that it has is here, too. `end` is that of the log.
+    /// Records a follower's position. `agrees` says that its log is a prefix of the leader's, and `end` is the leader's log end
+    /// offset.
     pub fn hear(
         &mut self,
         broker: i32,
@@ -141,9 +142,9 @@ impl Lead {
         self.copies.insert(broker, copy);
     }
 
-    /// Looks how far everything is acknowledged, the own disk being that far. Whether it is further than before.
+    /// Recomputes the high watermark, given the leader's own durable offset. Returns whether it advanced.
     pub fn advance(&mut self, own: Offset) -> bool {
-        // A follower vouches for nothing: more than that may have been acknowledged before.
+        // A follower does not checkpoint, so a new sole leader's checkpoint may be below records acknowledged earlier.
         let is_late = self.is_alone() && own < self.first;
         let reached = match self.has_enough() && !self.has_rivals && !is_late {
             true => self.least_flushed(own),
@@ -154,7 +155,7 @@ impl Lead {
         is_further
     }
 
-    /// What is on the disks of all who may lead next.
+    /// The smallest flushed offset among all replicas that could be elected next.
     fn least_flushed(&self, own: Offset) -> Option<Offset> {
         let flushed = |broker: &i32| match *broker == self.own {
             true => Some(own),
@@ -167,18 +168,18 @@ impl Lead {
         }
         let joining = self.joining.union(&self.proposed);
         let joining = joining.filter(|_| !planted!(CountsWhenListed));
-        // None is the least of all.
+        // `None` orders before every offset.
         self.in_sync.iter().chain(joining).map(flushed).min()?
     }
 
-    /// Whether the group is to say that it counts on nobody else.
+    /// Whether an ISR change must first clear the ELR and the unverified set.
     pub fn has_rivals(&self) -> bool {
         self.has_rivals
     }
 
-    /// Whom the group shall list in sync, with their sessions, and on which revision, if that is to change: without those who
-    /// have been slow for `lag`, and with those who have become quick. The last other one is not given up before all that was
-    /// acknowledged is `vouched` for here.
+    /// The ISR change to propose, if any: the base revision, and the members with their sessions. It drops followers that have
+    /// lagged for longer than `lag` and adds those that have caught up. The last follower is dropped only after all acknowledged
+    /// records are checkpointed here.
     pub fn wish(
         &mut self,
         end: Offset,
@@ -190,7 +191,7 @@ impl Lead {
         let acknowledged = self.high_watermark.unwrap_or(self.first);
         let mut wished = BTreeMap::from([(self.own, 0)]);
         for broker in self.in_sync.iter().filter(|one| **one != self.own) {
-            // Who has not spoken yet is waited for as long as one who is slow.
+            // A follower that has not reported yet gets the same time as a lagging one.
             self.copies.entry(*broker).or_insert_with(|| Copy {
                 session: 0,
                 position: None,
@@ -211,7 +212,7 @@ impl Lead {
                 }
                 continue;
             }
-            // It must know that it is out, and why: see `Forfeit`.
+            // The follower must have seen the revision that removed it: see `ReplicaFailed`.
             let position = copy.position.as_ref();
             let knows = position.is_some_and(|position| position.revision == self.revision);
             let may_join = knows && is_live(*broker);

@@ -1,4 +1,4 @@
-//! Looking into a partition, whoever leads it.
+//! Reads from any replica, leader or follower, for the HTTP record browser.
 
 use std::ops::Range;
 
@@ -9,20 +9,20 @@ use super::Partition;
 use crate::Offset;
 
 impl Partition {
-    /// The offsets of what is here and known to be acknowledged. A follower hears of that later than its leader.
+    /// The range of local offsets known to be committed. A follower learns the high watermark later than its leader.
     ///
     /// # Errors
-    /// It cannot be used.
+    /// The log is offline.
     pub fn seen(&self) -> Result<Range<Offset>, ErrorCode> {
         let log = self.log()?;
         let end = self.high_watermark().unwrap_or(self.settled);
         Ok(log.start()..end.min(log.end()).max(log.start()))
     }
 
-    /// See [`Log::read`](crate::log::Log::read); of what is [seen](Self::seen), a batch at least.
+    /// [`Log::read`](crate::log::Log::read) within the [committed range](Self::committed_range). Returns at least one batch.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The data cannot be read.
     pub fn look(&mut self, from: Offset, most: usize) -> Result<Bytes, ErrorCode> {
         let end = self.seen()?.end;
         let read = self.log()?.read(from, end, most, true);

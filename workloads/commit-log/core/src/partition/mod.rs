@@ -1,4 +1,4 @@
-//! A partition on this broker: its log, what the broker is to it, and who waits for it.
+//! A local partition replica: its log, its role as leader or follower, and its delayed operations.
 
 mod append;
 mod lead;
@@ -28,32 +28,32 @@ use limits::RecordLimits;
 
 pub use waiting::{Place, Progress, Until, Waiting};
 
-/// Where nobody waits for the disk so much is flushed at a time: the end of a segment waits for the rest, and all else with it.
+/// A topic that does not wait for fsync is flushed after this many bytes. That bounds the blocking sync of a segment roll.
 const UNFLUSHED_BYTES: u64 = 4 << 20;
 
-/// What a broker is to a partition that it keeps.
+/// This broker's role for a partition.
 #[derive(Clone, Debug)]
 enum Role {
-    /// Nobody leads it, as far as this broker knows.
+    /// No leader is known.
     Idle,
-    /// It takes records.
+    /// It accepts produce requests.
     Leads(Lead),
-    /// It gets them from the leader.
+    /// It replicates from the leader.
     Follows { leader: i32, epoch: i32 },
 }
 
-/// See the module.
+/// A partition replica on this broker.
 pub struct Partition {
-    /// Or why it cannot be used.
+    /// The log, or the error that took it offline.
     log: Result<Log, LogError>,
     role: Role,
-    /// The latest that the cluster has said of it.
+    /// The revision of the last partition state applied.
     revision: i64,
-    /// Everything below is acknowledged, as leaders have told.
+    /// The highest high watermark that any leader has reported.
     told: Offset,
-    /// Everything below is acknowledged, and the same here as everywhere.
+    /// Local records below this offset are committed and identical on all replicas.
     settled: Offset,
-    /// The largest batch.
+    /// `max.message.bytes`.
     most_bytes: usize,
     /// The compaction policy of a compacted topic.
     compacts: Option<Compaction>,
@@ -62,17 +62,17 @@ pub struct Partition {
     /// When a segment was last closed for its age.
     rolled_at: Millis,
     record_limits: RecordLimits,
-    /// Whether a replica has a record when it has written it, flushed or not.
+    /// Whether a written record counts as replicated without an fsync.
     is_unflushed: bool,
-    /// Whether records get the time at which they are appended.
+    /// Whether the topic uses `LogAppendTime`.
     has_append_time: bool,
-    /// When all that it has was verified last.
+    /// When the last full scrub finished.
     scrubbed: Option<Millis>,
     waiting: Waiting,
 }
 
 impl Partition {
-    /// One of which the cluster has said nothing yet.
+    /// Creates a replica that has no role yet.
     pub fn new(log: Result<Log, LogError>) -> Self {
         Self {
             log,
@@ -92,7 +92,7 @@ impl Partition {
         }
     }
 
-    /// The cluster says who keeps and leads it; this broker has the number `own`. False if it has said so before.
+    /// Applies the partition state from the metadata; `own` is this broker's id. Returns false if the revision is unchanged.
     pub fn assign(
         &mut self,
         own: i32,
@@ -104,7 +104,7 @@ impl Partition {
             return false;
         }
         self.revision = keepers.revision;
-        // It may lead again before it knows more.
+        // Keep the high watermark, in case this broker leads again before it learns a newer one.
         let acknowledged = self.high_watermark().unwrap_or(0);
         self.told = self.told.max(acknowledged);
         self.settled = self.settled.max(acknowledged);
@@ -132,36 +132,36 @@ impl Partition {
         true
     }
 
-    /// The cluster does not count on this broker any more.
+    /// Gives up the leader or follower role.
     pub fn resign(&mut self) {
         self.role = Role::Idle;
         self.revision = -1;
     }
 
-    /// Begins anew with a log that has nothing, in place of one that is damaged.
+    /// Replaces a corrupt log with an empty one.
     pub fn replace_log(&mut self, log: Result<Log, LogError>) {
         self.log = log;
     }
 
-    /// The leader's epoch, if it is this broker that leads.
+    /// The leader epoch.
     ///
     /// # Errors
-    /// It is not.
+    /// This broker is not the leader.
     pub fn epoch(&self) -> Result<i32, ErrorCode> {
         self.lead().map(|lead| lead.epoch)
     }
 
-    /// Everything below is acknowledged, and can be read.
+    /// The high watermark: records below it are committed and readable.
     ///
     /// # Errors
-    /// This broker does not lead, or does not know yet how far its predecessor had come: clients look for the leader again.
+    /// This broker is not the leader, or has not established the high watermark yet. Clients then refresh their metadata.
     pub fn high_watermark(&self) -> Result<Offset, ErrorCode> {
         let known = self.lead()?.high_watermark();
         known.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
-    /// Up to where somebody can read who is at an offset. A new leader that does not know yet how far its predecessor had come may have
-    /// heard that from it, in part: whoever is behind that need not wait.
+    /// The read limit for a consumer at `from`. Until a new leader has established its high watermark, it serves reads below the
+    /// last one that it learned as a follower.
     fn readable(&self, from: Offset) -> Result<Offset, ErrorCode> {
         // After an unclean election the leader may have less than was acknowledged.
         let told = self.told.min(self.log.as_ref().map_or(self.told, Log::end));
@@ -171,7 +171,7 @@ impl Partition {
         }
     }
 
-    /// Whether everything can be read that was acknowledged by an earlier leader.
+    /// Whether the high watermark covers all records that earlier leaders acknowledged.
     pub fn is_settled(&self) -> bool {
         let lead = self.lead().ok();
         lead.is_some_and(|lead| lead.high_watermark() >= Some(lead.first()))
@@ -180,22 +180,22 @@ impl Partition {
     /// Its log.
     ///
     /// # Errors
-    /// It cannot be used.
+    /// The log is offline.
     pub fn log(&self) -> Result<&Log, ErrorCode> {
         self.log
             .as_ref()
             .map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)
     }
 
-    /// Why it cannot be used.
+    /// The error that took the log offline.
     pub fn fault(&self) -> Option<&LogError> {
         self.log.as_ref().err()
     }
 
-    /// That a client which knows this epoch of the leader knows the right one; -1: it does not say.
+    /// Validates a client's current leader epoch; -1 skips the comparison.
     ///
     /// # Errors
-    /// It does not, or this broker does not lead.
+    /// The epoch differs, or this broker is not the leader.
     pub fn check_epoch(&self, epoch: i32) -> Result<(), ErrorCode> {
         let own = self.epoch();
         match epoch {
@@ -206,7 +206,7 @@ impl Partition {
         }
     }
 
-    /// Has somebody wait until everything below `end` is safe; false if it is.
+    /// Parks a request in the purgatory until the records below `end` satisfy `acks`. Returns false if they already do.
     pub fn wait(&mut self, end: Offset, until: Until, ticket: Ticket, place: Place) -> bool {
         let reached = match until {
             Until::OnDisk => self.log.as_ref().ok().map(|log| self.kept(log)),
@@ -219,17 +219,17 @@ impl Partition {
         waits
     }
 
-    /// Has somebody look again when there is more to read; or no longer.
+    /// Registers or removes a delayed fetch, which is woken when the high watermark advances.
     pub fn watch(&mut self, ticket: Ticket, watches: bool) {
         self.waiting.watch(ticket, watches);
     }
 
-    /// Whether nobody waits for a disk.
+    /// Whether the topic acknowledges without an fsync.
     pub fn is_unflushed(&self) -> bool {
         self.is_unflushed
     }
 
-    /// Whether it has something that does not count as kept before a flush.
+    /// Whether some records need a flush before they can be acknowledged.
     pub fn wants_flush(&self) -> bool {
         let log = self.log.as_ref();
         log.is_ok_and(|log| self.kept(log) < log.end())
@@ -239,7 +239,7 @@ impl Partition {
         !self.is_unflushed && self.lead().is_ok_and(Lead::is_alone)
     }
 
-    /// Everything below counts as kept here.
+    /// The offset up to which this replica counts toward acknowledgements.
     fn kept(&self, log: &Log) -> Offset {
         match self.is_unflushed {
             true => log.end(),
@@ -267,7 +267,7 @@ impl Partition {
         }
     }
 
-    /// Looks again how far everything is safe, and whose wait is over.
+    /// Advances the high watermark and returns the delayed operations that can complete.
     pub fn progress(&mut self) -> Progress {
         let flushed = match &self.log {
             Ok(log) if planted!(AcknowledgedBeforeFlush) => log.end(),
@@ -282,10 +282,10 @@ impl Partition {
         self.waiting.end(flushed, everywhere, is_further)
     }
 
-    /// See [`Log::read`]; what is not acknowledged is not read.
+    /// [`Log::read`] up to the high watermark.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The data cannot be read.
     pub fn read(
         &mut self,
         from: Offset,
@@ -334,10 +334,10 @@ impl Partition {
         self.judged(max)?.map_or(Ok(None), |time| self.find(time))
     }
 
-    /// See [`Log::find`]; what is not acknowledged is not found.
+    /// [`Log::find_by_timestamp`] among the committed records.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// The data cannot be read.
     pub fn find(&mut self, time: Millis) -> Result<Option<Found>, ErrorCode> {
         let limit = self.high_watermark()?;
         let found = self.log()?.find(time);
@@ -361,7 +361,7 @@ impl Partition {
         false
     }
 
-    /// See [`Log::retain`]. Followers keep what their leader does.
+    /// Applies retention on the leader. Followers adopt the leader's log start offset.
     pub fn retain(&mut self, keep: Retention, now: Millis) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
             let retained = log.retain(keep, limit, now);
@@ -371,7 +371,7 @@ impl Partition {
         }
     }
 
-    /// See [`Log::begin_clean`]; what is not acknowledged stays, and supersedes nothing. Each replica does that for itself.
+    /// [`Log::begin_clean`] on the committed records only. Each replica compacts independently.
     pub fn begin_clean(&mut self, now: Millis) -> Option<Clean> {
         let policy = self.compacts?;
         let limit = self.high_watermark().unwrap_or(self.settled);
@@ -385,32 +385,32 @@ impl Partition {
         self.judged(ended).ok().flatten()
     }
 
-    /// See [`Log::start_at`]; what is not acknowledged stays.
+    /// [`Log::advance_start_offset`], at most to the high watermark.
     pub fn start_at(&mut self, start: Offset) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
-            // If the disk refuses, the log begins where it did.
+            // On an I/O error the log start offset stays unchanged.
             let _ = log.start_at(start.min(limit));
         }
     }
 
-    /// The least offset that any replica in sync may still serve.
+    /// The low watermark: the smallest log start offset in the ISR.
     ///
     /// # Errors
-    /// This broker does not lead, or cannot use its log.
+    /// This broker is not the leader, or the log is offline.
     pub fn begins(&self) -> Result<Offset, ErrorCode> {
         let (lead, own) = (self.lead()?, self.log()?.start());
         Ok(lead.least_start().map_or(own, |least| least.min(own)))
     }
 
-    /// Ends it, so that the next start is quick.
+    /// Closes the log cleanly, so that the next start is fast.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn close(self) -> Result<(), LogError> {
         self.log?.close()
     }
 
-    /// The broker that this one follows.
+    /// The leader, if this broker is a follower.
     pub fn leader(&self) -> Option<i32> {
         match self.role {
             Role::Follows { leader, .. } => Some(leader),
@@ -418,7 +418,7 @@ impl Partition {
         }
     }
 
-    /// How far this follower is, for the leader.
+    /// This follower's position, to report to the leader.
     pub fn position(&self, topic: u128, index: i32) -> Option<Position> {
         let (Role::Follows { epoch, .. }, Ok(log)) = (&self.role, &self.log) else {
             return None;
@@ -437,7 +437,7 @@ impl Partition {
         })
     }
 
-    /// Takes what the leader has sent; whether there may be something to flush.
+    /// Applies replication data from the leader. Returns whether a flush may be needed.
     pub fn take(&mut self, from: i32, piece: Piece, now: Millis) -> bool {
         let (Role::Follows { leader, epoch }, Ok(log)) = (&self.role, &mut self.log) else {
             return false;
@@ -446,7 +446,7 @@ impl Partition {
             return false;
         }
         self.told = self.told.max(piece.acknowledged);
-        // A leader sends more only to who has nothing that it lacks.
+        // The leader sends batches only to a follower whose log is a prefix of its own.
         let agrees = matches!(piece.step, Step::Append(_));
         let taken = match piece.step {
             Step::Append(batches) => take_all(log, &batches, piece.epoch, now),
@@ -463,14 +463,14 @@ impl Partition {
             // Acknowledged records were truncated. After an unclean election their offsets are used again.
             (self.told, self.settled) = (piece.acknowledged, log.end());
         }
-        // A disk that is only full will have room again, and the leader is asked again.
+        // A full disk is temporary: the follower fetches the data again.
         if !log.is_usable() {
             let _ = self.judged(taken);
         }
         true
     }
 
-    /// Hears how far a follower is. Whether it lacks something.
+    /// Records a follower's position. Returns whether the leader has something to send it.
     pub fn hear(&mut self, from: i32, session: i64, mut position: Position, now: Millis) -> bool {
         let (Role::Leads(lead), Ok(log)) = (&mut self.role, &self.log) else {
             return false;
@@ -478,19 +478,19 @@ impl Partition {
         if position.epoch != lead.epoch {
             return false;
         }
-        // It is the leader who promises, and a follower may not know yet what.
+        // The leader's config decides, because the follower may not have seen a config change yet.
         if self.is_unflushed {
             position.flushed = position.end;
         }
         let agrees = parted::parted(log, &position).is_none();
-        // What is acknowledged comes with what follows; if nothing does, it is told when the follower repeats itself.
+        // The high watermark travels with the next batch. Without one, it is sent when the follower repeats its position.
         let knows_less = Some(position.acknowledged) < lead.high_watermark();
         let lacks = !agrees || knows_less || lacks(log, &position);
         lead.hear(from, session, position, agrees, log.end(), now);
         lacks
     }
 
-    /// The followers that lack something.
+    /// The followers that are behind.
     pub fn behind(&self) -> Vec<i32> {
         let (Role::Leads(lead), Ok(log)) = (&self.role, &self.log) else {
             return Vec::new();
@@ -499,7 +499,7 @@ impl Partition {
         others.map(|(broker, _)| broker).collect()
     }
 
-    /// What a follower lacks, no more than `most` bytes of it if no batch is larger.
+    /// The next replication data for a follower, within the size limit unless a single batch is larger.
     pub fn feed(&mut self, to: i32, most: usize) -> Option<Piece> {
         let (Role::Leads(lead), Ok(log)) = (&self.role, &self.log) else {
             return None;
@@ -520,7 +520,7 @@ impl Partition {
         Some(Piece { step, ..piece })
     }
 
-    /// See [`Lead::wish`].
+    /// See [`LeaderState::propose_isr`]. The first element is the leader epoch.
     pub fn wish(
         &mut self,
         lag: Millis,
@@ -538,7 +538,7 @@ impl Partition {
         Some((lead.epoch, revision, in_sync))
     }
 
-    /// Whether the group is to say, before anything is acknowledged, that it counts on nobody who would lack it.
+    /// Whether an ISR change must clear the ELR and the unverified set before more is acknowledged.
     pub fn has_rivals(&self) -> bool {
         self.lead().is_ok_and(Lead::has_rivals)
     }
@@ -550,7 +550,7 @@ impl Partition {
         }
     }
 
-    /// What is damaged must not be served: the partition is out of use from now on. A disk that is only full ends nothing.
+    /// Maps a log error to `KAFKA_STORAGE_ERROR`. Corruption or an unusable log takes the replica offline; a full disk does not.
     fn judged<T>(&mut self, result: Result<T, LogError>) -> Result<T, ErrorCode> {
         result.map_err(|error| {
             let is_damage = error.is_damage() && !planted!(LivesWithDamage);
@@ -562,12 +562,12 @@ impl Partition {
     }
 }
 
-/// Whether a follower whose log agrees with this one has less of it.
+/// Whether a non-divergent follower is behind in its log end offset or log start offset.
 fn lacks(log: &Log, follower: &Position) -> bool {
     follower.end < log.end() || follower.start < log.start()
 }
 
-/// Appends the batches that come next, as they are. What is here already is passed over, and what does not fit ends it.
+/// Appends replicated batches unchanged. Skips those already present, and stops at the first gap or epoch mismatch.
 fn take_all(log: &mut Log, batches: &[u8], epoch: i32, now: Millis) -> Result<(), LogError> {
     let mut rest = batches;
     while let Ok(batch) = Batch::first(rest) {
@@ -577,7 +577,7 @@ fn take_all(log: &mut Log, batches: &[u8], epoch: i32, now: Millis) -> Result<()
         if head.last_offset() < log.end() {
             continue;
         }
-        // Where no record is left a batch stands for several, of which some may be here.
+        // An empty batch from compaction can span offsets that are partly present here.
         let is_here = head.count == 0 && head.base_offset < log.end();
         let rest_of_it = is_here.then(|| {
             let later = head.at(log.end(), head.leader_epoch);

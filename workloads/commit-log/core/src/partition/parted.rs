@@ -1,4 +1,4 @@
-//! Where the logs of a leader and a follower part, by the epochs of their records (KIP-101).
+//! Log divergence: finds by leader epoch where a follower must truncate (KIP-101).
 
 use quorate_store::LogError;
 
@@ -7,13 +7,13 @@ use crate::cluster::{Common, Position, Step};
 use crate::log::Log;
 use crate::planted::planted;
 
-/// What a follower must drop before it gets more; none, if all that it has is in the leader's log.
+/// The truncation that a follower needs before it fetches more. `None` if its log is a prefix of the leader's.
 pub fn parted(log: &Log, follower: &Position) -> Option<Step> {
     let anew = Some(Step::BeginAnew(log.start()));
     if follower.end < log.start() {
         return anew;
     }
-    // It would keep what was deleted while it was away: nobody can tell it that any more.
+    // The tombstones that it missed are gone, so it would keep deleted keys.
     let is_late = follower.end < log.forgotten() && follower.forgotten < log.forgotten();
     if is_late && !planted!(DeletionsMissed) {
         return anew;
@@ -31,9 +31,9 @@ pub fn parted(log: &Log, follower: &Position) -> Option<Step> {
     (!agrees).then_some(Step::Cut(Common { epoch, end }))
 }
 
-/// Drops what a leader does not have.
+/// Truncates a follower's log to the end of the common epoch.
 pub fn cut(log: &mut Log, common: &Common, now: Millis) -> Result<(), LogError> {
-    // The epoch may have ended sooner here, or not be here at all.
+    // The epoch may end earlier in this log, or be absent.
     let end = log.end_of_epoch(common.epoch).map(|(_, end)| end);
     match end.map(|end| end.min(common.end)) {
         Some(end) if end > log.start() => log.cut(end, now),
@@ -78,7 +78,7 @@ mod tests {
         }
     }
 
-    /// How many records are left that both have, once the follower may go on.
+    /// The follower's log end offset after all truncation rounds.
     fn common(leader: &[i32], follower: &[i32]) -> Offset {
         let (leader, mut follower) = (log("a", leader), log("b", follower));
         for _ in 0..10 {
@@ -89,7 +89,7 @@ mod tests {
                 Some(step) => panic!("{step:?}"),
             }
         }
-        panic!("it never ends")
+        panic!("truncation does not converge")
     }
 
     #[test]

@@ -6,7 +6,7 @@ use quorate_store::{Disk, MemFs};
 
 use super::*;
 
-/// Two of three are in sync, or one after the other was gone: that is too few to acknowledge anything.
+/// The state of a partition with three replicas and this leader and ISR.
 fn keepers(leader: i32, in_sync: &[i32]) -> Keepers {
     Keepers {
         replicas: vec![0, 1, 2],
@@ -25,7 +25,7 @@ fn flush(partition: &mut Partition) {
     partition.progress();
 }
 
-/// Broker 1, which follows 0 and has flushed three records; of two it was told that they are acknowledged.
+/// Broker 1 as a follower of broker 0, with three flushed records and a known high watermark of 2.
 fn follower(least: usize) -> Partition {
     let disk: Disk = Arc::new(MemFs::default());
     Log::create(&disk, Path::new("a"), 0).unwrap();
@@ -68,8 +68,8 @@ fn the_last_follower_is_given_up_when_the_leader_vouches_for_what_both_have() {
         wish.map(|(_, _, in_sync)| in_sync.into_keys().collect::<Vec<_>>())
     };
     assert_eq!(wish(&mut partition, 0), None);
-    assert!(!partition.wants_flush(), "of two neither vouches");
-    assert_eq!(wish(&mut partition, 101), None, "the other one is slow");
+    assert!(!partition.wants_flush(), "no checkpoint is needed with two in the ISR");
+    assert_eq!(wish(&mut partition, 101), None, "the follower lags, but the leader must checkpoint first");
     flush(&mut partition);
     assert_eq!(wish(&mut partition, 102), Some(vec![1]));
     let position = Position {
@@ -84,7 +84,7 @@ fn the_last_follower_is_given_up_when_the_leader_vouches_for_what_both_have() {
     assert_eq!(
         wish(&mut partition, 103),
         both,
-        "it takes back what it said"
+        "the pending shrink must be invalidated"
     );
 }
 
@@ -100,7 +100,7 @@ fn what_was_told_to_be_acknowledged_is_read_while_too_few_are_in_sync() {
     };
     assert_eq!([0, 1].map(&mut read), [Ok(false); 2]);
     let unknown = Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
-    assert_eq!(read(2), unknown, "nobody has told, and it may vanish");
+    assert_eq!(read(2), unknown, "the record is not known to be committed");
     assert_eq!(
         partition.high_watermark(),
         Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)

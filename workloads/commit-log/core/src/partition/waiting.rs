@@ -1,4 +1,4 @@
-//! Who waits for a partition.
+//! A partition's purgatory: delayed produce operations that wait for acks, and delayed fetches that wait for data.
 
 use std::collections::BTreeSet;
 
@@ -7,31 +7,31 @@ use quorate_kafka::ErrorCode;
 use crate::Offset;
 use crate::clients::Ticket;
 
-/// Where in the answer to a request a partition is told of: topic, and partition in it.
+/// The position of a partition's entry in a response: topic index and partition index.
 pub type Place = (usize, usize);
 
-/// Who must have a record before its producer hears of it.
+/// The replicas that must have a record before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Until {
-    /// The leader's disk.
+    /// `acks=1`: the leader's disk.
     OnDisk,
-    /// The disks of all who are in sync.
+    /// `acks=all`: the disks of the whole ISR.
     Everywhere,
 }
 
-/// Somebody who waits for everything below an offset.
+/// A delayed operation that waits for the records below an offset.
 type Waiter = (Offset, Ticket, Place);
 
-/// What has changed for them.
+/// The delayed operations that can make progress.
 #[derive(Debug, Default)]
 pub struct Progress {
-    /// Whose wait is over, and what became of what they wait for.
+    /// The completed writes, each with its error code.
     pub acknowledged: Vec<(Ticket, Place, ErrorCode)>,
-    /// Who wants to look again.
+    /// The delayed fetches to retry.
     pub readers: BTreeSet<Ticket>,
 }
 
-/// All who wait.
+/// The delayed operations of one partition.
 #[derive(Debug, Default)]
 pub struct Waiting {
     on_disk: BTreeSet<Waiter>,
@@ -40,7 +40,7 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    /// Somebody waits until everything below `end` is safe.
+    /// Parks a write until the records below `end` satisfy `acks`.
     pub fn wait(&mut self, end: Offset, until: Until, ticket: Ticket, place: Place) {
         let waiting = match until {
             Until::OnDisk => &mut self.on_disk,
@@ -49,7 +49,7 @@ impl Waiting {
         waiting.insert((end, ticket, place));
     }
 
-    /// Somebody waits for more to read; or no longer.
+    /// Registers or removes a delayed fetch.
     pub fn watch(&mut self, ticket: Ticket, watches: bool) {
         match watches {
             true => drop(self.readers.insert(ticket)),
@@ -57,7 +57,7 @@ impl Waiting {
         }
     }
 
-    /// Everything below these offsets is safe now; readers look again if they can read more.
+    /// Completes the writes covered by the leader's durable offset or the high watermark. Wakes fetches if `reads` is set.
     pub fn end(&mut self, on_disk: Offset, everywhere: Option<Offset>, reads: bool) -> Progress {
         let mut acknowledged = reached(&mut self.on_disk, on_disk);
         let everywhere = everywhere.map(|everywhere| reached(&mut self.everywhere, everywhere));
@@ -72,7 +72,7 @@ impl Waiting {
         }
     }
 
-    /// What they wait for will never be.
+    /// Fails all delayed writes and wakes all delayed fetches.
     pub fn give_up(&mut self, error: ErrorCode) -> Progress {
         let waiting = [&mut self.on_disk, &mut self.everywhere].map(std::mem::take);
         let failed = waiting.into_iter().flatten();

@@ -1,4 +1,4 @@
-//! What changes of a topic that is there: its settings, how many partitions it has, and who leads them.
+//! Commands that change an existing topic: configs, partition count and leader elections.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::NewSetting;
@@ -7,41 +7,41 @@ use super::apply::{NOTHING, Outcome, refuse};
 use super::{Keepers, State};
 
 quorate_kafka::message! {
-    /// Other settings for a topic.
+    /// Changes a topic's configs.
     struct Alter {
-        /// Its id.
+        /// The topic id.
         topic: u128,
-        /// What is set; without a value it is as if it had never been.
+        /// The configs to change. One without a value is reset to its default.
         settings: Vec<NewSetting>,
-        /// Whether all else that was set is no more.
+        /// Whether all other configs are reset.
         replaces: bool,
-        /// With fewer replicas in sync nothing is acknowledged; 0: as before.
+        /// The new `min.insync.replicas`; 0 leaves it unchanged.
         least_in_sync: i32,
     }
 
-    /// More partitions for a topic.
+    /// Adds partitions to a topic.
     struct Grow {
-        /// Its id.
+        /// The topic id.
         topic: u128,
-        /// How many it is to have.
+        /// The new total partition count.
         partitions: i32,
-        /// No broker keeps more partitions than that.
+        /// The limit on replicas per broker.
         most_on_broker: i32,
-        /// Whether only to say if it could be.
+        /// Validate without applying.
         only_validates: bool,
     }
 
     /// The partition of a leader election.
     struct Elect {
-        /// The topic.
+        /// The topic id.
         topic: u128,
-        /// The partition.
+        /// The partition index.
         index: i32,
     }
 }
 
 impl Alter {
-    /// What is set then for a topic that had these settings.
+    /// The configs that result from applying this change to `settings`.
     pub fn applied(&self, settings: &[NewSetting]) -> Vec<NewSetting> {
         let is_changed = |one: &&NewSetting| self.settings.iter().any(|new| new.name == one.name);
         let kept = settings
@@ -63,7 +63,7 @@ impl State {
             topic.wanted_in_sync = alter.least_in_sync.clamp(1, topic.replicas);
             topic.least_in_sync = topic.least_in_sync.min(topic.wanted_in_sync);
         }
-        // Brokers look at what is new alone.
+        // Brokers apply a partition's state only if its revision has changed.
         topic
             .partitions
             .iter_mut()
@@ -85,7 +85,7 @@ impl State {
         let replicas = (topic.replicas as usize).min(self.loads().len());
         let most = grow.most_on_broker;
         let Some(placed) = self.place(more, replicas, most as usize) else {
-            let why = format!("a broker keeps at most {most} partitions");
+            let why = format!("a broker can host at most {most} partitions");
             return refuse(ErrorCode::INVALID_PARTITIONS, why);
         };
         if grow.only_validates {
@@ -108,10 +108,10 @@ impl State {
         let first = keepers.replicas.first().copied();
         let first = first.unwrap_or(Keepers::NOBODY);
         if keepers.leader == first {
-            return refuse(ErrorCode::ELECTION_NOT_NEEDED, format!("{first} leads it"));
+            return refuse(ErrorCode::ELECTION_NOT_NEEDED, format!("broker {first} is already the leader"));
         }
         if !keepers.in_sync.contains(&first) || !live.contains(&first) {
-            let why = format!("broker {first} is away, or lacks records");
+            let why = format!("broker {first} is fenced or not in the ISR");
             return refuse(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, why);
         }
         keepers.abdicate(keepers.leader);
@@ -157,7 +157,7 @@ impl State {
 fn no_topic() -> Result<i64, Outcome> {
     refuse(
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-        "there is no such topic".into(),
+        "the topic does not exist".into(),
     )
 }
 
@@ -201,7 +201,7 @@ mod tests {
             let topic = &state.topics["t"];
             assert!(
                 topic.partitions[0].revision > revision,
-                "leaders must hear of it"
+                "leaders must see a new revision"
             );
             topic.least_in_sync
         };
@@ -215,9 +215,9 @@ mod tests {
         let keepers = &state.topics["t"].partitions[0];
         assert!(
             keepers.has_rivals(1),
-            "the others will lack something: the leader says so first"
+            "the leader must clear the ELR before it acknowledges anything"
         );
-        assert_eq!(alter(&mut state, 2), 1, "nobody could write");
+        assert_eq!(alter(&mut state, 2), 1, "raising it now would block writes");
         for broker in 1..3 {
             let presence = Presence { broker, session: 1 };
             state.apply(Command::Return(presence));

@@ -1,5 +1,5 @@
-//! What changes the state, and when it may. Each command is checked against what it was decided on: one that comes late, or twice,
-//! changes nothing.
+//! Metadata commands and how they are applied. Each is validated against the state that it was based on, so a stale or duplicate
+//! command changes nothing.
 
 use std::collections::BTreeMap;
 
@@ -12,33 +12,33 @@ use crate::planted::planted;
 use crate::settings::UNFLUSHED;
 
 choice! {
-    /// A change.
+    /// A change to the cluster metadata.
     enum Command {
-        /// A process takes a broker's number.
+        /// Registers a broker process.
         1 Register(Register),
-        /// A broker was silent for too long: it leads nothing, and nobody waits for it.
+        /// Fences a broker: it loses its leaderships and moves from each ISR to the ELR.
         2 Fence(Presence),
-        /// It is there again.
+        /// Unfences a broker.
         3 Return(Presence),
-        /// A topic is made.
+        /// Creates a topic.
         4 Create(Create),
-        /// A topic goes.
+        /// Deletes a topic.
         5 Delete(Delete),
-        /// A leader says who is in sync.
+        /// A leader changes the ISR (Kafka's AlterPartition).
         6 Sync(Sync),
-        /// A broker cannot use what it has of a partition.
+        /// A broker reports a corrupt or failed replica.
         7 Forfeit(Forfeit),
-        /// A broker wants ids for producers.
+        /// Allocates a block of producer ids.
         8 TakeProducerIds(TakeProducerIds),
-        /// The first broker begins, with what it had when it was alone. Nothing else is done before.
+        /// Bootstraps the metadata with the first broker's standalone state. Every other command is refused before this one.
         9 Begin(State),
-        /// So many brokers there shall be.
+        /// Sets the target broker count and starts the reassignments.
         10 Resize(Size),
-        /// A topic gets other settings.
+        /// Changes a topic's configs.
         11 Alter(Alter),
-        /// A topic gets more partitions.
+        /// Adds partitions to a topic.
         12 Grow(Grow),
-        /// Who keeps a partition first is to lead it.
+        /// A preferred leader election.
         13 Elect(Elect),
         /// A live replica leads a leaderless partition, although it may lack acknowledged records.
         14 ElectUnclean(Elect),
@@ -46,29 +46,29 @@ choice! {
 }
 
 quorate_kafka::message! {
-    /// A process takes a broker's number.
+    /// Registers a process under a broker id.
     struct Register {
-        /// The number.
+        /// The broker id.
         broker: i32,
-        /// The session that had it, as far as the process knows: a late word of a dead process changes nothing.
+        /// The session that this process expects to replace. A delayed registration of a dead process fails this check.
         replaces: i64,
-        /// The process.
+        /// The new registration.
         member: Member,
-        /// How far its logs go, if any may have lost its end.
+        /// The ends of its logs, after an unclean shutdown that may have lost log tails.
         ends: Option<Vec<End>> [3..],
     }
 
-    /// How far the log of a partition goes.
+    /// The log end of one replica.
     struct End {
-        /// The topic.
+        /// The topic id.
         topic: u128,
-        /// The partition.
+        /// The partition index.
         index: i32,
-        /// So far.
+        /// The last epoch and log end offset.
         extent: Extent,
     }
 
-    /// A broker's process.
+    /// Identifies a broker process.
     struct Presence {
         /// The broker.
         broker: i32,
@@ -76,53 +76,53 @@ quorate_kafka::message! {
         session: i64,
     }
 
-    /// A topic to be.
+    /// Creates a topic.
     struct Create {
-        /// Its id: who asks twice is answered twice, and gets one topic.
+        /// The topic id. It makes a retry idempotent.
         id: u128,
-        /// Its name.
+        /// The name.
         name: String,
-        /// How many partitions.
+        /// The partition count.
         partitions: i32,
-        /// How many brokers keep each.
+        /// The replication factor.
         replicas: i32,
-        /// Whether fewer do as long as there are not so many brokers.
+        /// Whether the topic may start with fewer replicas until enough brokers have registered.
         grows: bool,
-        /// With fewer in sync nothing is acknowledged.
+        /// `min.insync.replicas`.
         least_in_sync: i32,
-        /// No broker keeps more partitions than that.
+        /// The limit on replicas per broker.
         most_on_broker: i32,
-        /// What is set for it.
+        /// The topic configs.
         settings: Vec<NewSetting>,
-        /// Whether only to say if it could be made.
+        /// Validate without applying.
         only_validates: bool,
     }
 
-    /// A topic that goes.
+    /// Deletes a topic.
     struct Delete {
-        /// Its id.
+        /// The topic id.
         id: u128,
     }
 
-    /// Who is in sync. The same as before ends what was said in between.
+    /// Sets a partition's ISR. Even an unchanged ISR raises the revision, which invalidates earlier proposals.
     struct Sync {
-        /// The topic.
+        /// The topic id.
         topic: u128,
-        /// The partition.
+        /// The partition index.
         index: i32,
         /// The leader's epoch.
         epoch: i32,
         /// The revision that it replaces.
         revision: i64,
-        /// The brokers, the leader among them, with the sessions in which they became it.
+        /// The new ISR, including the leader. Each broker has the session in which it caught up.
         in_sync: BTreeMap<i32, i64>,
     }
 
-    /// What a broker has of a partition is damaged.
+    /// Reports that a broker's replica is corrupt or failed.
     struct Forfeit {
-        /// The topic.
+        /// The topic id.
         topic: u128,
-        /// The partition.
+        /// The partition index.
         index: i32,
         /// The broker.
         broker: i32,
@@ -130,21 +130,21 @@ quorate_kafka::message! {
         session: i64,
     }
 
-    /// Some ids.
+    /// Allocates a block of producer ids.
     struct TakeProducerIds {}
 
-    /// What became of a command.
+    /// The result of a command.
     struct Outcome {
-        /// Why it changed nothing.
+        /// The error code.
         error: ErrorCode,
-        /// The same in words.
+        /// The error message.
         message: Option<String>,
-        /// The first of the ids; or the revision of the partition.
+        /// The first allocated producer id, or the partition's new revision.
         number: i64,
     }
 }
 
-/// It is as it should be already, or who asked is out of date.
+/// A no-op: the command is already applied or stale.
 pub(super) const NOTHING: Result<i64, Outcome> = Err(Outcome {
     error: ErrorCode::NONE,
     message: None,
@@ -165,7 +165,7 @@ impl State {
         let changed = match command {
             Command::Begin(state) => self.begin(state),
             _ if self.version == 0 => {
-                let why = "the first broker has not begun yet".into();
+                let why = "the cluster metadata is not initialized yet: broker 0 has not started".into();
                 refuse(ErrorCode::REQUEST_TIMED_OUT, why)
             }
             Command::Register(register) => self.register(register),
@@ -228,7 +228,7 @@ impl State {
         }
         self.brokers.insert(broker, member);
         for (id, keepers) in self.keepers() {
-            // Its log may have lost its end, and what it said before may still come: both are of another epoch then.
+            // A new epoch fences the old process's delayed messages and any log tail that it lost.
             if !planted!(EpochOutlivesProcess) {
                 keepers.abdicate(broker);
             }
@@ -278,7 +278,7 @@ impl State {
         if let Some(known) = self.topics.get(&create.name) {
             return match known.id == create.id {
                 true => NOTHING,
-                false => refuse(ErrorCode::TOPIC_ALREADY_EXISTS, "the topic exists".into()),
+                false => refuse(ErrorCode::TOPIC_ALREADY_EXISTS, "the topic already exists".into()),
             };
         }
         let brokers = self.loads().len() as i32;
@@ -287,13 +287,13 @@ impl State {
             false => create.replicas,
         };
         if !(1..=brokers).contains(&replicas) {
-            let why = format!("{replicas} replicas need as many brokers, and there are {brokers}");
+            let why = format!("replication factor {replicas} exceeds the broker count of {brokers}, or is below 1");
             return refuse(ErrorCode::INVALID_REPLICATION_FACTOR, why);
         }
         let (partitions, most) = (create.partitions.max(0), create.most_on_broker);
         let placed = self.place(partitions as usize, replicas as usize, most as usize);
         let Some(partitions) = placed.filter(|placed| !placed.is_empty()) else {
-            let why = format!("there is a partition at least, and a broker keeps at most {most}");
+            let why = format!("a topic needs at least one partition, and a broker can host at most {most}");
             return refuse(ErrorCode::INVALID_PARTITIONS, why);
         };
         if create.only_validates {
@@ -331,7 +331,7 @@ impl State {
                 let member = brokers.get(broker);
                 member.is_some_and(|member| member.session == *session && !member.is_fenced)
             };
-            // Another process may have another disk.
+            // A different process may have a different disk.
             keepers.in_sync.contains(broker) || keepers.replicas.contains(broker) && is_back()
         };
         let is_current = (keepers.epoch, keepers.revision) == (sync.epoch, sync.revision);
@@ -348,7 +348,7 @@ impl State {
         Ok(revision)
     }
 
-    /// The one replica that has everything is not given up, damaged as it may be.
+    /// Removes a failed replica from the ISR and ELR. The last complete replica is never removed, even if it is corrupt.
     fn forfeit(&mut self, forfeit: &Forfeit) -> Result<i64, Outcome> {
         let Forfeit {
             topic,
@@ -364,18 +364,18 @@ impl State {
         };
         let mut others = keepers.replicas.iter().filter(|one| **one != broker);
         if !others.any(|other| keepers.counts_on(*other)) {
-            let why = "no other broker has all that was acknowledged".into();
+            let why = "no other replica has all acknowledged records".into();
             return refuse(ErrorCode::NOT_ENOUGH_REPLICAS, why);
         }
         keepers.lose(broker);
-        // Whatever was said of it before counts no more, whether it was in sync or not.
+        // Invalidates ISR proposals that include this replica, whether or not it was in the ISR.
         keepers.revision += 1;
         let revision = keepers.revision;
         self.settle();
         Ok(revision)
     }
 
-    /// All partitions, by topic and number.
+    /// All partition states, by topic id and index.
     fn keepers(&mut self) -> impl Iterator<Item = ((u128, i32), &mut Keepers)> {
         self.topics.values_mut().flat_map(|topic| {
             let id = topic.id;
@@ -384,7 +384,7 @@ impl State {
         })
     }
 
-    /// Every partition gets a leader that can have one.
+    /// Elects a leader for every leaderless partition that has an eligible replica.
     pub(super) fn settle(&mut self) {
         let brokers = &self.brokers;
         let is_live = |broker: i32| brokers.get(&broker).is_some_and(|member| !member.is_fenced);
@@ -398,7 +398,7 @@ impl State {
 }
 
 impl Topic {
-    /// Fewer replicas in sync are too few as soon as every partition has more. Whoever leaves from then on stands by.
+    /// Raises the effective `min.insync.replicas` to the configured value once every partition's ISR is that large.
     pub(super) fn demand(&mut self) {
         let wanted = self.wanted_in_sync;
         let mut partitions = self.partitions.iter();

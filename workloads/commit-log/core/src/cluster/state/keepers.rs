@@ -1,84 +1,87 @@
-//! Who keeps a partition, and who of them may lead it.
+//! Partition state and leader election: replicas, in-sync replicas (ISR) and eligible leader replicas (ELR, KIP-966).
 //!
-//! Whoever is **in sync** has everything that was acknowledged: a leader acknowledges what is on the disks of all of them, and
-//! nothing while they are fewer than the least. Whoever falls silent **stands by** (Kafka's eligible leader replicas, KIP-966): it still
-//! has everything, until the leader has it said that the others are enough, and only then acknowledges anything without it. Else
-//! brokers that fall silent one by one, as when all lose their power, would leave one in sync that was as dead as the others. A leader is
-//! one of those in sync, or else one who stands by, and nobody else.
+//! Every **ISR** member has all acknowledged records. The leader acknowledges only what the whole ISR has on disk, and nothing
+//! while the ISR is below `min.insync.replicas`.
 //!
-//! But for one case. When a machine loses its power, its disk may have lost the end of a log, and nobody there can tell whether that was
-//! acknowledged. Such a replica is **unproven**: as long as anybody else can lead, somebody else does, who has it copied what it lacks.
-//! If all have lost their power, the longest of their logs has everything: two are compared at least, so that one may be damaged.
-//! One who was alone in sync is compared with nobody: its log knows what was acknowledged, and is out of use if it lacks that.
-//! Where nobody waits for a disk any number of them may lack something: there all are waited for.
+//! A fenced broker moves from the ISR to the **ELR**. It still has all acknowledged records, because the leader acknowledges
+//! nothing without it until an ISR change has cleared the ELR. Otherwise brokers that are fenced one by one, as in a power
+//! outage, would leave a single ISR member that is as dead as the others. Leaders are elected from the ISR, then from the ELR.
+//!
+//! The exception is a power loss. The disk may have lost a log tail, and the broker cannot tell whether that tail was
+//! acknowledged. Such a replica is **unverified**. Any other eligible replica is elected first, and the unverified one catches up
+//! from it. If all replicas lost power, the longest log has everything. At least two logs are compared, so that one may be
+//! corrupt. A sole ISR member is compared with no other: its recovery point covers all acknowledged records, and the log goes
+//! offline if it lacks any. In a topic that does not wait for fsync any replica may lack records, so the election waits for all
+//! of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::planted::planted;
 
-/// So many unproven replicas are compared, if there are as many.
+/// The number of unverified replicas that an election compares, if that many exist.
 const COMPARED: usize = 2;
 
 quorate_kafka::message! {
-    /// Who keeps a partition.
+    /// The replicas, ISR, ELR and leader of a partition.
     struct Keepers {
-        /// All of them; the first one leads if it can.
+        /// The assigned replicas. The first is the preferred leader.
         replicas: Vec<i32>,
-        /// Those who have everything that was acknowledged.
+        /// The in-sync replicas, which have all acknowledged records.
         in_sync: BTreeSet<i32>,
-        /// Those who left since a leader said who is in sync, or when too few remained: they have it, too.
+        /// The eligible leader replicas: fenced since the last ISR change, or dropped while the ISR was below its minimum. They
+        /// also have all acknowledged records.
         stand_by: BTreeSet<i32>,
-        /// Who leads; -1: nobody can.
+        /// The leader's broker id, or -1.
         leader: i32 = Self::NOBODY,
-        /// Rises with every leader, and when a leader's process begins anew.
+        /// The leader epoch. It rises on every leader change and leader restart.
         epoch: i32,
-        /// Rises with every change of the above.
+        /// Rises with every change of this state (Kafka's partition epoch).
         revision: i64,
-        /// Those who have had everything, and whose disks may have lost some of it. A leader acknowledges nothing more as long as the group
-        /// counts on any of them beside enough others.
+        /// Former ISR or ELR members that may have lost a log tail. If the ISR meets its minimum, the leader must clear this set
+        /// before it acknowledges more.
         unproven: BTreeMap<i32, Extent> [3..],
     }
 
-    /// How far a log goes.
+    /// The end of a log.
     struct Extent {
-        /// The epoch of its last record; -1: it has none, or cannot be read.
+        /// The leader epoch of the last record, or -1 if the log is empty or unreadable.
         last_epoch: i32 = -1,
-        /// The offset behind it.
+        /// The log end offset.
         end: i64,
     }
 }
 
 impl Keepers {
-    /// Stands for no leader.
+    /// The leader id of a leaderless partition.
     pub const NOBODY: i32 = -1;
 
-    /// Whether a broker may have what nobody else has.
+    /// Whether a broker is in the ISR, the ELR or the unverified set. It may then hold the only copy of a record.
     pub fn counts_on(&self, broker: i32) -> bool {
         self.in_sync.contains(&broker)
             || self.stand_by.contains(&broker)
             || self.unproven.contains_key(&broker)
     }
 
-    /// Whether somebody may lead next who lacks what would be acknowledged now.
+    /// Whether a replica outside a sufficient ISR could be elected, although it would lack newly acknowledged records.
     pub fn has_rivals(&self, least: usize) -> bool {
         let stands_by = !self.stand_by.is_empty() && !planted!(AcknowledgesUnheard);
         (stands_by || !self.unproven.is_empty()) && self.in_sync.len() >= least
     }
 
-    /// Whether too few would be in sync without a broker, and more could be: where there are no more replicas than are needed, any that
-    /// goes is missed.
+    /// Whether stopping this broker would take the ISR below its minimum. False if the replication factor does not exceed the
+    /// minimum, because no broker could ever be spared then.
     pub fn needs(&self, broker: i32, least: usize) -> bool {
         let is_one = self.in_sync.contains(&broker);
         is_one && self.in_sync.len() <= least && self.replicas.len() > least
     }
 
-    /// Whether a broker is to keep what another one leads, and is not in sync.
+    /// Whether this broker is a follower outside the ISR, which makes the partition under-replicated.
     pub fn lags(&self, broker: i32) -> bool {
         let is_led = self.leader != Self::NOBODY && self.leader != broker;
         is_led && self.replicas.contains(&broker) && !self.in_sync.contains(&broker)
     }
 
-    /// A broker is gone for a while.
+    /// Moves a fenced broker from the ISR to the ELR.
     pub fn leave(&mut self, broker: i32) {
         if self.in_sync.remove(&broker) {
             self.stand_by.insert(broker);
@@ -87,7 +90,7 @@ impl Keepers {
         self.abdicate(broker);
     }
 
-    /// What a broker had is gone.
+    /// Removes a broker whose data is lost from the ISR, the ELR and the unverified set.
     pub fn lose(&mut self, broker: i32) {
         if self.counts_on(broker) {
             self.in_sync.remove(&broker);
@@ -98,7 +101,7 @@ impl Keepers {
         self.abdicate(broker);
     }
 
-    /// A broker may have lost the end of what it had; this is left.
+    /// Marks a replica that may have lost its log tail as unverified, and records its log end.
     pub fn doubt(&mut self, broker: i32, extent: Extent) {
         if self.counts_on(broker) {
             self.lose(broker);
@@ -106,7 +109,7 @@ impl Keepers {
         }
     }
 
-    /// A broker leads no more.
+    /// Removes the leadership of this broker, if it has it.
     pub fn abdicate(&mut self, broker: i32) {
         if self.leader == broker {
             self.leader = Self::NOBODY;
@@ -115,7 +118,7 @@ impl Keepers {
         }
     }
 
-    /// The leader says who is in sync. If they are enough, nobody else is counted on any more.
+    /// Sets the ISR. If it meets the minimum, the ELR and the unverified set are cleared.
     pub fn sync(&mut self, in_sync: BTreeSet<i32>, least: usize) {
         let has_enough = in_sync.len() >= least;
         self.stand_by.extend(&self.in_sync);
@@ -127,8 +130,7 @@ impl Keepers {
         self.revision += 1;
     }
 
-    /// Sees to it that somebody leads, if anybody can. That is not the one who stands by while somebody in sync is there, and none who is
-    /// unproven while there is either.
+    /// Elects a live leader if there is none: from the ISR, else from the ELR, else the longest unverified log.
     pub fn settle(&mut self, is_live: impl Fn(i32) -> bool, is_unflushed: bool) {
         if self.leader == Self::NOBODY {
             let live = self.replicas.iter().copied().filter(|one| is_live(*one));
@@ -146,14 +148,14 @@ impl Keepers {
         }
     }
 
-    /// Who has most of the unproven ones that are there, once they are enough to be compared.
+    /// The live unverified replica with the longest log, once enough are live to compare.
     fn longest(
         &self,
         live: impl DoubleEndedIterator<Item = i32>,
         is_unflushed: bool,
     ) -> Option<i32> {
         let all = self.in_sync.len() + self.stand_by.len() + self.unproven.len();
-        // Of equals the last one is taken, which is the first replica.
+        // `max_by_key` returns the last maximum, so the earlier replica wins a tie.
         let there = live.rev().filter_map(|broker| {
             let extent = self.unproven.get(&broker)?;
             Some(((extent.last_epoch, extent.end), broker))

@@ -11,7 +11,7 @@ use crate::topic_configs::needs_level_4;
 pub const FEATURE_LEVEL: u32 = 4;
 
 impl Command {
-    /// The feature level of the builds that know it; 0 if all do.
+    /// The feature level that the command requires; 0 if every build supports it.
     pub fn level(&self) -> u32 {
         match self {
             Self::Create(Create { settings, .. }) | Self::Alter(Alter { settings, .. })
@@ -19,7 +19,7 @@ impl Command {
             {
                 4
             }
-            // An earlier build would take such a topic for one of which nothing is said.
+            // An older build would ignore these configs and use the defaults.
             Self::Create(Create { settings, .. }) | Self::Alter(Alter { settings, .. })
                 if UNFLUSHED.is_on(settings) || APPEND_TIME.is_on(settings) =>
             {
@@ -47,10 +47,10 @@ pub fn level_of(commands: &[Command]) -> u32 {
 }
 
 impl Outcome {
-    /// That of a command which not all brokers know yet.
+    /// The outcome of a command above the cluster's feature level.
     pub fn too_new(needed: u32, level: u32) -> Self {
         let why = format!(
-            "not before all brokers run a version that knows it: that takes feature level {needed}, and they are at {level}"
+            "this operation needs feature level {needed}, and the cluster is at {level}: finish upgrading all brokers first"
         );
         Self {
             error: ErrorCode::UNSUPPORTED_VERSION,

@@ -1,5 +1,4 @@
-//! What the brokers agree on: who they are, which topics there are, and who keeps and leads each partition. It is the state of a
-//! raft group, and changes by [`Command`]s alone; each of them is checked against what it was decided on.
+//! The cluster metadata: brokers, topics and partition states. It is replicated by raft and changes only through [`Command`]s.
 
 mod alter;
 mod apply;
@@ -23,67 +22,67 @@ pub use keepers::{Extent, Keepers};
 pub use level::{FEATURE_LEVEL, level_of};
 pub use resize::Size;
 
-/// So many ids a broker gets at a time, for producers.
+/// The number of producer ids in a block allocated to a broker.
 pub const PRODUCER_IDS: i64 = 1000;
 
 quorate_kafka::message! {
-    /// All of it.
+    /// The complete cluster metadata.
     struct State {
         /// Rises with every change.
         version: i64,
-        /// Drawn when it began. A broker that knows another one was in another cluster.
+        /// A random id set at bootstrap. A broker whose disk records a different one belonged to another cluster.
         birth: i64,
-        /// The first producer's id that was never given.
+        /// The first unallocated producer id.
         next_producer: i64,
-        /// Everybody who was ever there, by number.
+        /// Every broker that ever registered, by id.
         brokers: BTreeMap<i32, Member>,
-        /// By name.
+        /// The topics, by name.
         topics: BTreeMap<String, Topic>,
-        /// Who is to stay.
+        /// The target broker count.
         size: Size [3..],
     }
 
-    /// A broker.
+    /// A broker's registration.
     struct Member {
-        /// Drawn when its process began.
+        /// A random id of the broker process.
         session: i64,
-        /// Drawn when its disk was new.
+        /// A random id of its disk, set when the disk was first used.
         incarnation: i64,
-        /// Where clients reach it.
+        /// The advertised host.
         host: String,
-        /// The port there.
+        /// The advertised port.
         port: i32,
-        /// Its zone; empty where nobody said.
+        /// Its zone; empty if unknown.
         zone: String,
-        /// It was silent for too long.
+        /// Whether it is fenced, after a session timeout or a controlled shutdown.
         is_fenced: bool,
     }
 
     /// A topic.
     struct Topic {
-        /// No other topic ever has it.
+        /// The unique topic id.
         id: u128,
-        /// Who keeps each partition, by its number.
+        /// The partition states, by index.
         partitions: Vec<Keepers>,
-        /// So many are to keep each, as soon as there are as many brokers.
+        /// The target replication factor, reached once there are enough brokers.
         replicas: i32 = 1,
-        /// With fewer replicas in sync nothing is acknowledged.
+        /// The effective `min.insync.replicas`.
         least_in_sync: i32 = 1,
-        /// When each partition has so many in sync, fewer are too few from then on.
+        /// The configured `min.insync.replicas`. It takes effect once every partition's ISR is that large.
         wanted_in_sync: i32 = 1,
-        /// What is set for it.
+        /// The topic configs.
         settings: Vec<NewSetting>,
     }
 }
 
 impl State {
-    /// Whether this process is the one that has the broker's number.
+    /// Whether this session is the broker's current registration.
     pub fn knows(&self, broker: i32, session: i64) -> bool {
         let member = self.brokers.get(&broker);
         member.is_some_and(|member| member.session == session)
     }
 
-    /// Whether a broker is there, as far as anybody knows.
+    /// Whether a broker is registered and not fenced.
     pub fn is_live(&self, broker: i32) -> bool {
         let member = self.brokers.get(&broker);
         member.is_some_and(|member| !member.is_fenced)

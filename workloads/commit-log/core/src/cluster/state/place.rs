@@ -1,22 +1,22 @@
-//! Who shall keep a new partition: brokers that are there, in different zones as far as there are any, those that keep and lead least
-//! first. One that is away is counted on where there are too few others: it gets the partition when it is back.
+//! Rack-aware replica placement. It prefers live brokers, then distinct zones, then the least loaded. A fenced broker is assigned
+//! only if there are too few others, and catches up when it returns.
 
 use std::collections::BTreeMap;
 
 use super::{Keepers, State};
 
-/// What a broker does already.
+/// A broker's preferred leaderships and replica count.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Load {
     leads: usize,
     keeps: usize,
 }
 
-/// What each does.
+/// The load per broker.
 pub type Loads = BTreeMap<i32, Load>;
 
 impl State {
-    /// The keepers of so many new partitions; none if there are too few brokers, or a broker would keep more than `most`.
+    /// Places new partitions. Returns `None` if there are too few brokers or one would exceed its replica limit.
     pub(super) fn place(
         &self,
         partitions: usize,
@@ -36,7 +36,7 @@ impl State {
         placed.collect()
     }
 
-    /// What brokers do already that are to stay.
+    /// The load of each broker that is not being removed.
     pub(super) fn loads(&self) -> Loads {
         let all = self.brokers.keys().filter(|one| self.size.keeps(**one));
         let mut loads: Loads = all.map(|one| (*one, Load::default())).collect();
@@ -52,7 +52,7 @@ impl State {
         loads
     }
 
-    /// Who keeps a partition beside those that were chosen before.
+    /// Extends `chosen` to the replication factor.
     pub(super) fn choose(
         &self,
         mut chosen: Vec<i32>,

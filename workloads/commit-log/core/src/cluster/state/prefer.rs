@@ -1,5 +1,5 @@
-//! Who keeps a partition first is to lead it: by that leaders are spread over brokers. Others lead while it is away, and go on when it is
-//! back, until all is calm again.
+//! Preferred leader election, which balances leadership across brokers. Leadership returns to a partition's first replica once
+//! the cluster is stable.
 
 use super::{Elect, Keepers, State};
 
@@ -14,8 +14,8 @@ impl State {
         })
     }
 
-    /// The first partitions that are led by another than who keeps them first, `most` at a time. None as long as anybody anywhere
-    /// lacks something: whoever catches up needs its leader, and what is moved then is moved again soon.
+    /// A limited number of partitions that are not led by their preferred replica. Empty while any partition is under-replicated:
+    /// a follower that catches up needs its leader, and leadership would soon move again.
     pub fn astray(&self, most: usize) -> Vec<Elect> {
         if !self.is_whole() {
             return Vec::new();
@@ -78,10 +78,10 @@ mod tests {
         assert_eq!((state.is_whole(), state.astray(9)), (false, vec![]));
         state.apply(Command::Return(presence));
         (0..5).for_each(|index| sync_all(&mut state, index));
-        assert_eq!(state.astray(9), [], "one partition lacks a replica");
+        assert_eq!(state.astray(9), [], "one partition is under-replicated");
         sync_all(&mut state, 5);
         let astray = state.astray(9);
-        assert_eq!(astray.len(), 2, "of six partitions it had led two");
+        assert_eq!(astray.len(), 2, "it is the preferred leader of two partitions");
         assert_eq!(state.astray(1), astray[..1]);
         for elect in astray {
             state.apply(Command::Elect(elect));

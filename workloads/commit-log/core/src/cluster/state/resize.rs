@@ -1,4 +1,5 @@
-//! Fewer brokers: those with the highest numbers go. Before that others get all that they keep; nobody misses them then.
+//! Partition reassignment for scaling. A scale-down removes the brokers with the highest ids, after their replicas have been
+//! reassigned.
 
 use quorate_kafka::ErrorCode;
 
@@ -6,11 +7,11 @@ use super::apply::{NOTHING, Outcome, refuse};
 use super::{Keepers, State};
 
 quorate_kafka::message! {
-    /// So many brokers there shall be.
+    /// The target broker count.
     struct Size {
-        /// Rises with every word: one that comes late changes nothing.
+        /// Rises with every request, so that a stale one is ignored.
         generation: i64,
-        /// Those with lower numbers stay; 0: nobody has said so, and all do.
+        /// Brokers with a lower id stay. 0 means unset: all stay.
         brokers: i32,
     }
 }
@@ -28,7 +29,7 @@ impl State {
             return NOTHING;
         }
         if size.brokers < 1 {
-            let why = "one broker at least must stay".into();
+            let why = "the broker count must be at least 1".into();
             return refuse(ErrorCode::INVALID_REQUEST, why);
         }
         self.size = size;
@@ -38,7 +39,7 @@ impl State {
         Ok(0)
     }
 
-    /// How many brokers are needed as it is: those with higher numbers keep nothing.
+    /// The number of brokers still required: those with higher ids host no replica.
     pub fn needed(&self) -> i32 {
         let topics = self.topics.values();
         let keepers = topics.flat_map(|topic| &topic.partitions);
@@ -48,7 +49,7 @@ impl State {
             .max(self.size.brokers)
     }
 
-    /// How many partitions are kept by brokers that are to go.
+    /// The number of partitions that still have a replica on a broker being removed.
     pub fn moving(&self) -> usize {
         let topics = self.topics.values();
         let keepers = topics.flat_map(|topic| &topic.partitions);
@@ -58,8 +59,8 @@ impl State {
             .count()
     }
 
-    /// Partitions with too few replicas that stay get more: topics that were made when there were fewer brokers, and those that
-    /// somebody keeps who is to go.
+    /// Starts reassignments: adds replicas to partitions that have too few on the remaining brokers. That covers topics created
+    /// in a smaller cluster and replicas on brokers being removed.
     pub(super) fn spread(&mut self) {
         let mut loads = self.loads();
         let all = loads.len();
@@ -84,7 +85,8 @@ impl State {
         }
     }
 
-    /// Lets those go who are to, from each partition of a topic of which all others have everything.
+    /// Completes a topic's reassignments: drops the departing replicas of each partition whose target replicas are all in the
+    /// ISR.
     pub(super) fn release(&mut self, topic: u128) {
         let (size, all) = (self.size.clone(), self.loads().len());
         let mut topics = self.topics.values_mut();
@@ -99,7 +101,7 @@ impl State {
             if going.is_empty() || staying.len() < wanted || !have_all {
                 continue;
             }
-            // Where there are fewer brokers than a topic demanded, all are enough.
+            // `min.insync.replicas` cannot exceed the remaining replicas.
             topic.least_in_sync = topic.least_in_sync.min(staying.len() as i32);
             keepers.replicas = staying;
             going.into_iter().for_each(|broker| keepers.lose(broker));
@@ -112,7 +114,7 @@ impl State {
     }
 }
 
-/// The replicas that stay, and those that go.
+/// Splits the replicas into those that stay and those being removed.
 fn split(keepers: &Keepers, size: &Size) -> (Vec<i32>, Vec<i32>) {
     let replicas = keepers.replicas.iter().copied();
     replicas.partition(|broker| size.keeps(*broker))
@@ -154,7 +156,7 @@ mod tests {
         }
         assert_eq!((state.needed(), state.moving()), (3, 0));
         assert_eq!(resize(&mut state, 1, 5), Outcome::default());
-        assert_eq!(state.size.brokers, 3, "it was said before");
+        assert_eq!(state.size.brokers, 3, "the generation is stale");
         state.apply(register(4, 1, 2, 9));
         assert_eq!(first(&state).1, [0, 1, 2]);
     }

@@ -1,6 +1,6 @@
 use super::*;
 
-/// A state with so many brokers and one topic.
+/// Metadata with this many brokers and one topic.
 pub fn state(brokers: i32, replicas: i32, least: i32) -> State {
     let mut state = State::default();
     state.apply(Command::Begin(State::default()));
@@ -34,7 +34,7 @@ pub fn register(broker: i32, replaces: i64, session: i64, incarnation: i64) -> C
     })
 }
 
-/// A second process, whose machine had lost its power. Of the first partition that is left.
+/// Registers a second process after a power loss, with this log end for partition 0.
 fn after_outage(broker: i32, last_epoch: i32, end: i64) -> Command {
     let Command::Register(mut register) = register(broker, 1, 2, 1) else {
         unreachable!()
@@ -67,7 +67,7 @@ fn sync(state: &State, in_sync: &[(i32, i64)]) -> Command {
     })
 }
 
-/// All replicas of a partition have everything.
+/// Puts all replicas of a partition into the ISR.
 pub fn sync_all(state: &mut State, index: i32) {
     let keepers = &state.topics["t"].partitions[index as usize];
     let in_sync = keepers.replicas.iter();
@@ -84,7 +84,7 @@ pub fn sync_all(state: &mut State, index: i32) {
     state.apply(Command::Sync(sync));
 }
 
-/// Leader, in sync, standing by.
+/// The leader, ISR and ELR of partition 0.
 pub fn first(state: &State) -> (i32, Vec<i32>, Vec<i32>) {
     let keepers = &state.topics["t"].partitions[0];
     let all = |some: &std::collections::BTreeSet<i32>| some.iter().copied().collect();
@@ -143,7 +143,7 @@ fn who_leaves_when_too_few_remain_may_still_lead() {
     state.apply(fence(2));
     assert_eq!(first(&state), (-1, vec![], vec![1, 2]));
     state.apply(welcome(0));
-    assert_eq!(first(&state).0, -1, "it missed what the others have");
+    assert_eq!(first(&state).0, -1, "it is in neither the ISR nor the ELR");
     state.apply(welcome(1));
     assert_eq!(first(&state), (1, vec![1], vec![2]));
     let back = sync(&state, &[(0, 1), (1, 1)]);
@@ -151,7 +151,7 @@ fn who_leaves_when_too_few_remain_may_still_lead() {
     assert_eq!(first(&state), (1, vec![0, 1], vec![]));
 }
 
-/// Seeds 6134 and 7845 of the simulation: the last one of which nobody had heard yet led alone, its log's end damaged.
+/// Regression for simulation seeds 6134 and 7845: the last broker to be fenced led alone with a corrupt log tail.
 #[test]
 fn who_falls_silent_with_all_others_is_still_counted_on() {
     let mut state = state(3, 3, 1);
@@ -173,19 +173,19 @@ fn another_disk_is_in_sync_with_nobody_and_another_process_leads_anew() {
     state.apply(register(0, 1, 2, 1));
     assert_eq!(first(&state), (0, vec![0, 1, 2], vec![]));
     assert!(state.topics["t"].partitions[0].epoch > epoch);
-    assert_eq!(state.apply(late), Outcome::default(), "of an older epoch");
+    assert_eq!(state.apply(late), Outcome::default(), "the epoch is stale");
     assert_eq!(first(&state).1, [0, 1, 2]);
     state.apply(register(0, 1, 3, 9));
     assert_eq!(
         first(&state).1,
         [0, 1, 2],
-        "it replaces nobody who is there"
+        "the replaced session is stale"
     );
     state.apply(register(0, 2, 3, 9));
     assert_eq!(first(&state), (1, vec![1, 2], vec![]));
     let dead = sync(&state, &[(0, 2), (1, 1), (2, 1)]);
     state.apply(dead);
-    assert_eq!(first(&state).1, [1, 2], "that process is gone");
+    assert_eq!(first(&state).1, [1, 2], "the session is stale");
 }
 
 #[test]
@@ -292,13 +292,13 @@ fn who_is_needed_and_who_lags_is_known() {
     state.apply(fence(2));
     assert_eq!(judged(&state), (vec![0], vec![1, 2]));
     state.apply(fence(0));
-    assert_eq!(judged(&state), (vec![], vec![]), "nobody leads");
+    assert_eq!(judged(&state), (vec![], vec![]), "there is no leader");
     let keepers = Keepers {
         replicas: vec![0, 1],
         in_sync: [0, 1].into(),
         ..Keepers::default()
     };
-    assert!(!keepers.needs(0, 2), "it would never be spared");
+    assert!(!keepers.needs(0, 2), "no replica could ever be spared");
 }
 
 #[test]
@@ -345,5 +345,5 @@ fn topics_grow_with_the_cluster_and_demand_more_when_they_have_it() {
     assert_eq!(judged(&state), (Some(3), 2));
     let known = state.clone();
     state.apply(Command::Begin(State::default()));
-    assert_eq!(state, known, "it has begun");
+    assert_eq!(state, known, "a second bootstrap is ignored");
 }

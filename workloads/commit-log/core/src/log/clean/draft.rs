@@ -1,4 +1,4 @@
-//! The file of a segment that is written anew.
+//! Writes the cleaned copy of a segment during compaction.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,22 +9,22 @@ use quorate_store::File;
 use crate::Offset;
 use crate::log::index::Index;
 
-/// So much is written at a time.
+/// Bytes per write.
 const PIECE: usize = 1 << 20;
 
-/// A file that is written.
+/// A buffered writer that also builds the segment's index.
 pub struct Draft {
     file: Box<dyn File>,
-    /// What is written already.
+    /// The bytes written so far.
     at: u64,
     bytes: Vec<u8>,
     index: Index,
-    /// Stands for offsets whose records are gone.
+    /// A pending empty batch that covers removed offsets.
     gap: Option<BatchHead>,
 }
 
 impl Draft {
-    /// Begins with an empty one.
+    /// Starts writing to an empty file.
     pub fn new(file: Box<dyn File>) -> Self {
         Self {
             file,
@@ -53,7 +53,7 @@ impl Draft {
         self.bytes.extend_from_slice(batch);
     }
 
-    /// Nothing is left of a batch. If its producer's number must be known, that is said by an empty one.
+    /// Skips a batch with no retained records. An empty batch preserves its sequence if the producer state still needs it.
     pub fn skip(
         &mut self,
         head: &BatchHead,
@@ -86,7 +86,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Its length and its index, when it is durable.
+    /// Syncs the file and returns its length and index.
     pub fn end(mut self) -> io::Result<(u64, Index)> {
         if let Some(gap) = self.gap.take() {
             self.append(&gap, &gap.hollow());

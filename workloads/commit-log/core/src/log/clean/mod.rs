@@ -1,11 +1,11 @@
-//! Compaction: of each key only the latest value stays, and a deletion for a while.
+//! Log compaction (the log cleaner): keeps the latest value of each key, and tombstones for `delete.retention.ms`.
 //!
-//! Segments that are finished are written anew without what was superseded, apart from the log, and then take the places of the old
-//! ones. Neighbours that have become small become one. Where all records of a batch are gone, an empty one stands for its offsets: a log
-//! stays one contiguous range for whoever reads it, follows it, or opens it.
+//! Closed segments are rewritten off the event loop without their superseded records, and then swapped in. Small adjacent
+//! segments are merged. An empty batch covers the offsets of removed batches, so the log stays contiguous for consumers,
+//! followers and recovery.
 //!
-//! Deletions go, too, but not before everybody had time to read them. A replica that was away for longer would keep what was deleted:
-//! the log knows up to where deletions may be missing, and such a replica begins anew (see `partition::parted`).
+//! A replica that was offline while a tombstone expired would keep the deleted key. The log therefore records a tombstone
+//! horizon, and a follower behind it truncates fully (see `partition::divergence`).
 
 mod draft;
 #[cfg(test)]
@@ -27,21 +27,21 @@ use crate::planted::planted;
 use crate::{Millis, Offset};
 use draft::Draft;
 
-/// What is written, until it takes its place.
+/// The temporary file of the segment being rewritten.
 const FILE: &str = "clean";
-/// Keys that are compared at a time take no more than that; the others' turn comes later.
+/// Memory limit of the offset map. Later records wait for the next compaction.
 const MOST_KEYS: usize = 64 << 20;
-/// What a key takes beside its own bytes.
+/// Estimated memory per offset map entry, excluding the key.
 const PER_KEY: usize = 64;
-/// Less than that is not worth the work, unless it fills a segment.
+/// The minimum dirty bytes that justify rolling the active segment, unless segments are smaller.
 const LEAST: u64 = 1 << 20;
-/// The keys of a compressed batch are known if its records have no more bytes than that.
+/// The largest decompressed batch whose records are inspected.
 pub const MOST_UNPACKED: usize = 64 << 20;
 
 /// The latest offset of each key.
 type Latest = BTreeMap<Box<[u8]>, Offset>;
 
-/// When a log is compacted.
+/// The compaction policy of a topic.
 #[derive(Clone, Copy, Debug)]
 pub struct Compaction {
     /// `delete.retention.ms`: how long a tombstone stays readable.
@@ -66,7 +66,7 @@ impl Compaction {
     }
 }
 
-/// A segment that is to be gone over.
+/// A segment to clean.
 #[derive(Clone, Copy, Debug)]
 struct Part {
     base: Offset,
@@ -74,42 +74,42 @@ struct Part {
     bytes: u64,
 }
 
-/// What was superseded in a log, while it is removed: one step after the other, each apart from the log.
+/// A compaction in progress. Each step rewrites one group of segments without holding the log.
 pub struct Clean {
     life: Arc<()>,
     disk: Disk,
     dir: PathBuf,
-    /// Segments that become one, the oldest first.
+    /// Groups of segments to merge, oldest first.
     groups: VecDeque<Vec<Part>>,
-    /// The latest offset of each key from here on is to be known; all before was gone over already.
+    /// The first dirty offset, where the offset map starts.
     dirty: Offset,
-    /// What is known of that, and up to where.
+    /// The offset map, and the offset where it ends.
     latest: Option<(Latest, Offset)>,
     now: Millis,
-    /// Deletions that are seen for the first time can go from then on.
+    /// The delete horizon for tombstones that are seen for the first time.
     horizon: Millis,
     written: Option<Written>,
 }
 
-/// What takes the place of a group.
+/// The cleaned segment that replaces a group.
 struct Written {
     segment: Segment,
-    /// For the next start.
+    /// Its summary, which speeds up recovery.
     summary: Option<Summary>,
-    /// Deletions below may be gone.
+    /// The offset after the last tombstone that was removed.
     forgotten: Offset,
 }
 
 impl Log {
-    /// Deletions below may be missing here.
+    /// The tombstone horizon: tombstones below this offset may have been removed.
     pub fn forgotten(&self) -> Offset {
         self.forgotten
     }
 
-    /// What this log has was read from another one, in which deletions below may be missing.
+    /// Raises the tombstone horizon durably, after a compaction or to that of the leader being copied.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn forget(&mut self, below: Offset) -> Result<(), LogError> {
         if below > self.forgotten {
             self.forgotten = below;
@@ -121,7 +121,7 @@ impl Log {
     /// Starts a compaction of the segments below `limit`, if `policy` says that one is due.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn begin_clean(
         &mut self,
         limit: Offset,
@@ -188,10 +188,10 @@ impl Log {
         }))
     }
 
-    /// Takes a step back, and what became of it. Answers the next one, if there is one.
+    /// Swaps in the result of a compaction step. Returns the job if more steps remain.
     ///
     /// # Errors
-    /// What was read is damaged, or the disk refused.
+    /// An I/O error, or corrupt data.
     pub fn end_clean(
         &mut self,
         mut clean: Clean,
@@ -207,7 +207,7 @@ impl Log {
                 .finished
                 .iter()
                 .position(|one| one.base == group[0].base);
-            // What is old may have gone meanwhile.
+            // Retention may have deleted the segment in the meantime.
             if let Some(place) = place {
                 became?;
                 if let Some(written) = written {
@@ -217,7 +217,7 @@ impl Log {
         }
         if clean.groups.is_empty() {
             self.cleaned = clean.latest.map_or(self.cleaned, |(_, until)| until);
-            // If the disk refuses, all is gone over once more.
+            // If this write fails, the range is only compacted again.
             let _ = self.bounds(self.start, self.tail.segment.base);
             return Ok(None);
         }
@@ -234,7 +234,7 @@ impl Log {
         })
     }
 
-    /// First what is new takes its place, durably; then the others go. What a crash leaves of them is known by its offsets.
+    /// Installs the cleaned segment durably, then deletes the merged ones. Recovery recognizes leftovers by their offsets.
     fn replace_parts(
         &mut self,
         place: usize,
@@ -243,14 +243,14 @@ impl Log {
     ) -> Result<(), LogError> {
         self.forget(written.forgotten)?;
         let base = group[0].base;
-        // What was known of the old one must not be taken for the new one's.
+        // The old segment's summary must not be applied to the new file.
         let forgotten = tail::forget(&*self.disk, &self.dir, base);
         let path = segment::path(&self.dir, base);
         let renamed = forgotten.and_then(|()| self.disk.rename(&self.dir.join(FILE), &path));
         let renamed = renamed.and_then(|()| self.disk.sync_dir(&self.dir));
         self.check(renamed)?;
         if let Some(summary) = written.summary {
-            // Without it the next start takes longer.
+            // A missing summary only slows down recovery.
             let _ = summary.write(&*self.disk, &self.dir, base);
         }
         let mut others = group[1..].iter();
@@ -263,16 +263,16 @@ impl Log {
 }
 
 impl Clean {
-    /// Reads and writes the next segments.
+    /// Rewrites the next group of segments.
     ///
     /// # Errors
-    /// What was read is damaged, or the disk refused.
+    /// An I/O error, or corrupt data.
     pub fn run(&mut self) -> Result<(), LogError> {
         let (latest, until) = match self.latest.take() {
             Some(known) => known,
             None => self.learn()?,
         };
-        // Of what comes later nobody has looked for newer values.
+        // Segments beyond the offset map cannot be cleaned yet.
         self.groups.retain(|group| group[0].base < until);
         let written = self
             .groups
@@ -283,7 +283,7 @@ impl Clean {
         Ok(())
     }
 
-    /// The latest offset of each key, and up to where that is known.
+    /// Builds the offset map. Returns it with the offset where it ends.
     fn learn(&self) -> Result<(Latest, Offset), LogError> {
         let (mut latest, mut until, mut bytes) = (Latest::new(), self.dirty, 0);
         for part in self.groups.iter().flatten() {
@@ -315,7 +315,7 @@ impl Clean {
         Ok((latest, until))
     }
 
-    /// Writes a group without what was superseded. Nothing, if that is all of it and one segment already.
+    /// Rewrites a group without its superseded records. Returns `None` for a single segment that would not change.
     fn rewrite(
         &self,
         group: &[Part],
@@ -377,7 +377,7 @@ impl Clean {
         }))
     }
 
-    /// Shows all batches of a segment; whether `visit` stopped that.
+    /// Visits the batches of a segment. Returns whether `visit` stopped early.
     fn scan(
         &self,
         part: &Part,
@@ -409,7 +409,7 @@ fn proceed(written: io::Result<()>) -> ControlFlow<io::Result<()>> {
     }
 }
 
-/// Removes what was never finished.
+/// Removes the temporary file of an interrupted compaction.
 pub fn remove_unfinished(disk: &Disk, dir: &Path) -> io::Result<()> {
     disk.remove(&dir.join(FILE))
 }

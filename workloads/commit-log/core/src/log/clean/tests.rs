@@ -41,7 +41,7 @@ fn flush(log: &mut Log) {
     }
 }
 
-/// All that is there, in batches of which each begins where the one before ended.
+/// Reads all records and asserts that the batches are contiguous.
 fn read(log: &Log) -> Records {
     let (mut found, mut next) = (Records::new(), log.start());
     while next < log.end() {
