@@ -1,4 +1,4 @@
-//! What every member's status document has, whatever it serves.
+//! Static member information: the fields of the status document that are the same for every kind.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use quorate_wire::{MemberState, MemberStatus, STATUS_VERSION};
 
 use crate::tls::Tls;
 
-/// Who a member is, for as long as its process lives.
+/// A member's identity, fixed for the life of the process.
 #[derive(Clone)]
 pub struct About {
     /// The kind of resource that it belongs to.
@@ -24,8 +24,7 @@ pub struct About {
 }
 
 impl About {
-    /// The document of a member that runs and has nothing to hide behind it: what more there is to tell is the
-    /// caller's to fill in.
+    /// The status document of a running member. The caller fills in the kind-specific fields.
     pub fn status(&self, incarnation: String, ready: bool) -> MemberStatus {
         MemberStatus {
             schema: STATUS_VERSION.into(),

@@ -1,4 +1,4 @@
-//! Names of members and addresses of their peer listeners: what configurations keep and other members dial.
+//! Validation of member names, bind addresses and peer addresses.
 
 use std::net::IpAddr;
 
@@ -9,13 +9,13 @@ const MAX_HOST_BYTES: usize = 253;
 
 const NO_ADDRESS: &str = "must be a DNS name and port, as name-0.name-peers.default.svc:7071";
 
-/// What is wrong with the name of a member, which is its pod's.
+/// Returns why a member name (its pod's name) is invalid, if it is.
 pub fn name_fault(name: &str) -> Option<&'static str> {
     (!is_name(name)).then_some("must be 1 to 253 letters, digits, `-`, `.` or `_`")
 }
 
-/// What is wrong with the address that listeners bind to. Without its zone (`%eth0`), which no setting takes, a link-local
-/// address is on every link and on none, and the system says no more than that an argument is invalid.
+/// Returns why a bind address is invalid, if it is. A link-local address needs a zone (`%eth0`), which no setting accepts,
+/// and the OS would report only "invalid argument".
 pub fn bind_address_fault(address: IpAddr) -> Option<&'static str> {
     let IpAddr::V6(address) = address else {
         return None;
@@ -26,7 +26,7 @@ pub fn bind_address_fault(address: IpAddr) -> Option<&'static str> {
     )
 }
 
-/// What is wrong with the address of a peer listener. Configurations keep it, and addresses of pods change.
+/// Returns why a peer address is invalid, if it is. It must be a DNS name: configurations store it, and pod IPs change.
 pub fn peer_address_fault(address: &str) -> Option<String> {
     let Ok((host, port)) = split(address) else {
         return Some(NO_ADDRESS.into());
@@ -40,8 +40,7 @@ pub fn peer_address_fault(address: &str) -> Option<String> {
     (port == 0 || !is_name(host)).then(|| NO_ADDRESS.into())
 }
 
-/// The names that a member goes by: its own, and that of its peer address, which below the domain of a Kubernetes cluster
-/// is short inside of it.
+/// The host names of a member: its name, its peer host and, for a Kubernetes Service name, the short in-cluster forms.
 pub fn own_names(name: &str, peer_address: &str) -> Vec<String> {
     let host = split(peer_address).map_or("", |(host, _)| host);
     let mut names = vec![name.to_owned(), host.to_owned()];
@@ -106,7 +105,7 @@ mod tests {
         ] {
             assert!(names.contains(&name.to_owned()), "{name} of {names:?}");
         }
-        // Elsewhere a part of a name may be another's.
+        // Outside Kubernetes, a prefix of the name may belong to another host.
         let names = own_names("a-0", "shop.com.internal:7071");
         assert_eq!(names, ["a-0", "shop.com.internal"]);
     }

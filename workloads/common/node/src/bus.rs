@@ -1,4 +1,4 @@
-//! Messages between members: a connection to each, and one from each. What is lost is asked for again by those who need it.
+//! Best-effort message bus between members, with one TCP connection per direction. Senders retry lost messages.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,31 +18,31 @@ use crate::stall::Impatient;
 /// A member's name.
 type Name = Arc<str>;
 
-/// So many messages wait for a member that is slow; then its connection is given up, and with it what waits.
+/// Messages queued per peer. On overflow the message is lost and the connection is replaced.
 const QUEUE: usize = 1024;
-/// A member that takes nothing for so long is gone.
+/// A connection fails if a write makes no progress for this long.
 const STALL: Duration = Duration::from_secs(5);
-/// Whoever connects says so soon what it belongs to.
+/// How long an inbound connection has to send its cluster ID.
 const GREETING: Duration = Duration::from_secs(5);
-/// A connection that was not needed for so long is closed.
+/// The sender closes a connection that is idle for this long.
 const IDLE: Duration = Duration::from_secs(30);
-/// So whoever is silent for longer is gone, and did not say so.
+/// The receiver closes a silent connection after this long. It exceeds `IDLE_TIMEOUT`, so the sender must be dead.
 const SILENCE: Duration = Duration::from_secs(90);
 
-/// Where to find the others.
+/// How to connect to peers.
 #[derive(Clone, Debug)]
 pub struct Roads {
-    /// How they are dialled.
+    /// Opens the connections.
     pub dialler: Dialler,
-    /// What each says first: members of another cluster may have the same names.
+    /// The cluster ID, sent first on each connection: another cluster may use the same member names.
     pub cluster: Arc<str>,
-    /// What follows a member's name in its address.
+    /// The suffix that turns a member's name into its host name.
     pub domain: Arc<str>,
-    /// The port that they listen on.
+    /// The peer port.
     pub port: u16,
 }
 
-/// The connections to the others.
+/// Outbound connections to peers, opened on demand.
 #[derive(Debug)]
 pub struct Bus {
     roads: Roads,
@@ -51,7 +51,7 @@ pub struct Bus {
 }
 
 impl Bus {
-    /// None is open. `lost` is told whose connection broke.
+    /// Creates a bus. `disconnected` receives the name of each peer whose connection ends.
     pub fn new(roads: Roads, lost: mpsc::UnboundedSender<Name>) -> Self {
         Self {
             roads,
@@ -60,7 +60,7 @@ impl Bus {
         }
     }
 
-    /// Sends a message, or loses it.
+    /// Queues a message. Delivery is not guaranteed.
     pub fn send(&mut self, to: &Name, message: Bytes) {
         self.lines.retain(|_, line| !line.is_closed());
         let line = self.lines.entry(to.clone()).or_insert_with(|| {
@@ -84,7 +84,7 @@ async fn carry(
     if let Err(error) = write_all(&roads, &to, queue).await {
         tracing::debug!(%to, %error, "a connection between members ended");
     }
-    // Whoever listened has ended, or this is heard.
+    // Fails only if the receiver has shut down.
     let _ = lost.send(to);
 }
 
@@ -113,10 +113,10 @@ async fn write(conn: &mut BufWriter<Impatient<Conn>>, message: &[u8]) -> io::Res
     conn.write_all(message).await
 }
 
-/// Hands on what a member sends, no message longer than `at_most`, until it ends or sends something else.
+/// Passes each message of an inbound connection to `on_message`. Messages may have up to `max_bytes`.
 ///
 /// # Errors
-/// Why it ended.
+/// Why the connection ended: I/O, a timeout, a wrong cluster ID, an oversized message or an error from `on_message`.
 pub async fn listen(
     conn: Conn,
     cluster: &str,
@@ -126,7 +126,7 @@ pub async fn listen(
     let mut conn = BufReader::with_capacity(64 << 10, conn);
     let greeting = timeout(GREETING, read(&mut conn, cluster.len())).await??;
     if greeting != cluster.as_bytes() {
-        return Err(io::Error::other("it belongs to another cluster"));
+        return Err(io::Error::other("the peer belongs to another cluster"));
     }
     loop {
         let message = timeout(SILENCE, read(&mut conn, at_most)).await??;
@@ -134,11 +134,11 @@ pub async fn listen(
     }
 }
 
-/// Memory is taken as the bytes come, not as they are announced.
+/// Reads one message. The buffer grows as bytes arrive, so a false length prefix allocates nothing.
 async fn read(conn: &mut BufReader<Conn>, at_most: usize) -> io::Result<Vec<u8>> {
     let length = conn.read_u32().await?;
     if length as usize > at_most {
-        return Err(io::Error::other("it is too long"));
+        return Err(io::Error::other("the message is too long"));
     }
     let mut message = Vec::new();
     conn.take(u64::from(length))

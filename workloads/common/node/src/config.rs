@@ -1,8 +1,8 @@
-//! Layered configuration: flags before environment before a YAML file before defaults, into one typed struct.
+//! Layered configuration. Precedence: flags, environment, YAML file, defaults.
 //!
-//! A setting has one name in three spellings (see [`Names`]). clap parses each value, wherever it came from, so that
-//! a flag, a variable and a file key mean the same and fail with the same words; what clap alone cannot do is to tell
-//! all errors at once, so each value is tried by itself first.
+//! A setting has one name in three spellings (see [`SettingNames`]). clap parses every value, whatever its source, so all
+//! sources behave alike and fail with the same message. clap stops at the first error, so each value is first parsed
+//! alone, to report all errors at once.
 
 mod faults;
 mod file;
@@ -25,23 +25,23 @@ pub use names::Names;
 /// The settings of a program: a struct with `#[derive(clap::Args, serde::Serialize)]`, `#[arg(long)]` on each
 /// field and `#[serde(rename_all = "camelCase")]`. Environment and file names follow from the fields' names.
 pub trait Settings: clap::Args + Serialize {
-    /// Judges what a single value cannot know: how the settings fit together.
+    /// Validates the parsed settings, including constraints between them.
     fn check(&self, faults: &mut Faults);
 
-    /// Whether requests are answered from a disk, which may be slow.
+    /// Whether serving a request may block on disk reads.
     fn reads_disk(&self) -> bool {
         true
     }
 }
 
-/// Who asks.
+/// The program's identity, for `--help` and `--version`.
 #[derive(Clone, Copy, Debug)]
 pub struct Program {
     /// The binary's name.
     pub name: &'static str,
     /// Its version, for `--version`.
     pub version: &'static str,
-    /// What it is, in a line.
+    /// A one-line description.
     pub about: &'static str,
 }
 
@@ -101,7 +101,7 @@ pub fn load_from<S: Settings>(
         }
     }
     if !faults.is_empty() {
-        // What is wrong with the others is told too, as far as it can be seen without those that are bad.
+        // Also report validation errors, as far as they can be found without the unparsable values.
         if let Ok(settings) = flags::build::<S>(&command, &values, &mut Faults::default()) {
             settings.check(&mut faults);
         }
@@ -125,14 +125,14 @@ const PRINT: &str = "print_config";
 fn command<S: Settings>(program: Program) -> Command {
     let own = [
         Arg::new(CONFIG).long(CONFIG).value_name("FILE").value_parser(clap::value_parser!(PathBuf)).help(
-            "YAML file of settings by their camelCase names; flags and environment go before it",
+            "YAML settings file with camelCase keys; flags and environment variables override it",
         ),
         Arg::new(PRINT).long("print-config").action(ArgAction::SetTrue).help("Print the effective configuration as YAML and exit"),
     ];
     let command = Command::new(program.name)
         .version(program.version)
         .args(own);
-    // The comment on the struct of settings is for its readers, and would stand here otherwise.
+    // Otherwise clap would use the struct's doc comment as the help text.
     let command = S::augment_args(command)
         .about(program.about)
         .long_about(None);
@@ -160,7 +160,7 @@ fn ids(arg: &Arg) -> impl Iterator<Item = String> {
         .map(|name| name.replace('-', "_"))
 }
 
-/// A variable that is set to nothing counts as not set: manifests often have such lines.
+/// Reads a setting's environment variable. An empty one counts as unset, since manifests often contain such lines.
 fn given(environment: &dyn Fn(&str) -> Option<OsString>, id: &str) -> Option<OsString> {
     environment(&Names::of(id).variable).filter(|value| !value.is_empty())
 }

@@ -1,4 +1,4 @@
-//! A connection with or without TLS, so that what lies above need not know.
+//! A TCP connection, with or without TLS, behind one type.
 
 use std::io;
 use std::pin::Pin;
@@ -13,29 +13,29 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::tls::Tls;
 
-/// A handshake that takes longer is given up: whoever opens a connection and says nothing must not hold it.
+/// Bounds the TLS handshake, so that a silent client cannot hold a connection.
 const HANDSHAKE: Duration = Duration::from_secs(5);
 
-/// What a listener demands of those who connect.
+/// Whether a TLS listener requires client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Demand {
-    /// Nothing.
+    /// No client certificate is requested.
     Nothing,
-    /// A certificate of the authority.
+    /// Mutual TLS: clients need a certificate issued by the CA.
     Certificate,
 }
 
 /// A connection with or without TLS.
 #[derive(Debug)]
 pub enum Conn {
-    /// Without.
+    /// Plain TCP.
     Plain(TcpStream),
-    /// With.
+    /// TLS over TCP.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
 impl Conn {
-    /// Takes an accepted connection; with certificates only after the handshake.
+    /// Wraps an accepted connection, and performs the server handshake if `tls` is set.
     ///
     /// # Errors
     /// The handshake failed or took longer than five seconds.
@@ -56,10 +56,10 @@ impl Conn {
         Ok(Self::Tls(Box::new(stream.into())))
     }
 
-    /// Takes a connection that we opened to `host`; with certificates only if the other side proved that name.
+    /// Wraps an outbound connection. If `tls` is set, performs the client handshake and verifies the name `host`.
     ///
     /// # Errors
-    /// The name is none, or the handshake failed or took longer than five seconds.
+    /// `host` is not a valid server name, or the handshake failed or took longer than five seconds.
     pub async fn connect(tcp: TcpStream, tls: Option<&Arc<Tls>>, host: &str) -> io::Result<Self> {
         let Some(tls) = tls else {
             return Ok(Self::Plain(tcp));

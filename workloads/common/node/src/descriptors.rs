@@ -1,14 +1,14 @@
-//! File descriptors: what disk and peers need is kept back, so that clients can never take the last one. A member that
-//! cannot open a table file ends, and with it the group's leader.
+//! File descriptor budget. Descriptors are reserved for storage and peers, so that clients cannot exhaust them: a member
+//! that cannot open a table file exits, and it may be the group's leader.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::serve::TOLD;
 
-/// For the log's segments, snapshots, libraries and the runtime itself.
+/// Reserved for log segments, snapshots, libraries and the runtime.
 const OWN: usize = 64;
 
-/// There are too few for a single client.
+/// The open-file limit leaves no descriptor for clients.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "this process may have {limit} open files, and keeps {kept} of them for its disk, its peers and the operator: raise \
@@ -19,14 +19,14 @@ pub struct TooFew {
     kept: usize,
 }
 
-/// The descriptors of this process.
+/// The open-file limit of this process.
 #[derive(Clone, Copy, Debug)]
 pub struct Descriptors {
     limit: usize,
 }
 
 impl Descriptors {
-    /// Raises the limit as far as it may be raised (the usual 1024 is for programs that use `select`).
+    /// Raises the soft limit to the hard limit. The usual 1024 exists only for programs that use `select`.
     pub fn claim() -> Self {
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let raised = Rlimit {
@@ -46,16 +46,15 @@ impl Descriptors {
         }
     }
 
-    /// As many as are wanted, but no more than one part of so many.
+    /// Returns `wanted`, capped at `1 / parts` of the limit.
     pub fn part(&self, wanted: usize, parts: usize) -> usize {
         wanted.min(self.limit / parts)
     }
 
-    /// How many clients may be connected, beside the files and connections that others were promised. That
-    /// `max-connections` are too many is said.
+    /// The client connection limit, given `reserved` descriptors for files and peers. Warns if it is below `max_connections`.
     ///
     /// # Errors
-    /// There is no room for one.
+    /// No descriptor is left for clients.
     pub fn clients(&self, promised: usize, max_connections: usize) -> Result<usize, TooFew> {
         let kept = promised + TOLD + OWN;
         let room = self.limit.saturating_sub(kept);

@@ -1,4 +1,4 @@
-//! Opens connections to peers: from the member's own address, to wherever the peer's name leads now.
+//! Opens connections to peers from the member's bind address, resolving the peer's name each time.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,7 +12,7 @@ use crate::conn::Conn;
 use crate::resolve::{ResolveError, Resolver, split};
 use crate::tls::Tls;
 
-/// Why no connection was made.
+/// Why a connection could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// The name has no address.
@@ -26,14 +26,14 @@ pub enum DialError {
         /// The member's own address.
         from: IpAddr,
     },
-    /// Nobody took it.
+    /// The TCP connect failed or timed out.
     #[error("no connection from {from} to {to}: {source}")]
     Connect {
         /// The member's own address.
         from: IpAddr,
-        /// The peer's.
+        /// The peer's address.
         to: SocketAddr,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// The handshake failed.
@@ -43,7 +43,7 @@ pub enum DialError {
     Tls {
         /// What was dialled.
         address: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
 }
@@ -51,13 +51,13 @@ pub enum DialError {
 /// How a member dials its peers.
 #[derive(Clone, Debug)]
 pub struct Dialler {
-    /// Connections leave from this address, so that a rule on addresses can cut the member off.
+    /// The source address, so that a firewall rule on addresses can partition the member.
     pub from: IpAddr,
     /// Finds peers by their names.
     pub resolver: Arc<Resolver>,
     /// With certificates peers speak mutual TLS.
     pub tls: Option<Arc<Tls>>,
-    /// Who does not answer for so long is not there.
+    /// The connect timeout, per resolved address.
     pub patience: Duration,
 }
 
@@ -96,8 +96,8 @@ impl Dialler {
     }
 }
 
-/// In milliseconds. A machine that lost its power says no goodbye: what is small enough for the buffers here would be sent to it ever
-/// more seldom, for a minute and more after it is back.
+/// `TCP_USER_TIMEOUT`. A machine that loses power sends no RST. Without this, small writes would be retransmitted with
+/// exponential backoff, for a minute or more after the machine is back.
 const UNACKNOWLEDGED: u32 = 5000;
 
 async fn connect(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {

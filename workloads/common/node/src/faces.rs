@@ -1,4 +1,4 @@
-//! The HTTP listeners of a process: served alike, drained together.
+//! The HTTP listeners of a process, with shared TLS, metrics and graceful shutdown.
 
 use std::sync::Arc;
 
@@ -14,28 +14,28 @@ use crate::http::metrics::HttpMetrics;
 use crate::serve::{ConnectionMetrics, Server, TOLD};
 use crate::tls::{Tls, measure};
 
-/// Connections of the operator, and of those who look at health: people, the kubelet, Prometheus.
+/// Connection limit of the admin and health listeners, used by the operator, the kubelet and Prometheus.
 pub const FEW_CONNECTIONS: usize = 64;
-/// What a listener for them takes at most of the process's descriptors.
+/// The most file descriptors that one such listener uses.
 pub const FEW_DESCRIPTORS: usize = FEW_CONNECTIONS + TOLD;
 
-/// What a listener serves, and to whom.
+/// An HTTP listener with its routes and access policy.
 pub struct Face {
     /// In logs and metrics, as `client`.
     pub name: &'static str,
     /// An open listener.
     pub listener: TcpListener,
-    /// What clients must show.
+    /// Whether clients need a certificate.
     pub demand: Demand,
-    /// Who may call.
+    /// The allowed hosts and origins.
     pub callers: Callers,
-    /// The most connections at a time.
+    /// The limit on concurrent connections.
     pub max_connections: usize,
     /// The routes.
     pub routes: Router,
 }
 
-/// The listeners that are served.
+/// The running HTTP listeners.
 pub struct Faces {
     tls: Option<Arc<Tls>>,
     connections: ConnectionMetrics,
@@ -45,7 +45,7 @@ pub struct Faces {
 }
 
 impl Faces {
-    /// None yet. Those to come speak TLS, if there are certificates, and drain from `stop` on.
+    /// Creates an empty set. Its listeners use TLS if `tls` is set, and drain when `stop` is cancelled.
     pub fn new(
         tls: Option<Arc<Tls>>,
         registry: &Registry,
@@ -63,21 +63,21 @@ impl Faces {
         })
     }
 
-    /// Serves until the process is told to stop.
+    /// Serves a listener until shutdown.
     pub fn serve(&self, face: Face) {
         let server = self.server(face, self.tls.clone());
         self.open.spawn(server.run(self.stop.clone()));
     }
 
-    /// The same for a process that must keep within its memory whatever clients send: the head of a request has 16 KiB at most.
+    /// Like `serve`, for a process with a strict memory budget: request headers are limited to 16 KiB.
     pub fn serve_frugally(&self, face: Face) {
         let mut server = self.server(face, self.tls.clone());
         server.is_frugal = true;
         self.open.spawn(server.run(self.stop.clone()));
     }
 
-    /// Serves health to the very end, so that what drains can be looked at; plain, since the kubelet has no
-    /// certificate.
+    /// Serves the health listener until the process exits, so that draining can be observed. It never uses TLS, because the
+    /// kubelet has no certificate.
     pub fn serve_health(&self, listener: TcpListener, routes: Router) {
         let face = Face {
             name: "health",
@@ -90,7 +90,7 @@ impl Faces {
         tokio::spawn(self.server(face, None).run(CancellationToken::new()));
     }
 
-    /// Waits until all are told to stop and what was under way has ended.
+    /// Waits until all listeners have stopped and their in-flight requests have finished.
     pub async fn drained(&self) {
         self.open.close();
         self.open.wait().await;

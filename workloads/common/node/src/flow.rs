@@ -1,6 +1,6 @@
-//! Answers of HTTP/2 that do not flow. A client that opens no window for an answer takes nothing of it, though its
-//! connection is alive; what waits for it holds memory and its share of the limits. (Over HTTP/1 the connection itself
-//! stands still then: see [`crate::stall`].)
+//! Detects stalled HTTP/2 responses. A client can keep its connection alive but never open a stream's flow-control window,
+//! and the pending response then holds memory and admission budget. In HTTP/1 the socket itself stalls, which
+//! [`crate::write_timeout`] detects.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,18 +8,18 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// The answers of one connection that are on their way.
+/// Tracks the in-flight responses of one connection.
 #[derive(Clone, Debug, Default)]
 pub struct Flow(Arc<Mutex<UnderWay>>);
 
 #[derive(Debug, Default)]
 struct UnderWay {
     next: u64,
-    /// Since when each waits for the client.
+    /// When each response began to wait for the client.
     waiting: BTreeMap<u64, Instant>,
 }
 
-/// An answer on its way, until this is dropped.
+/// Tracks one response until it is dropped.
 #[derive(Debug)]
 pub struct Sending {
     flow: Flow,
@@ -27,7 +27,7 @@ pub struct Sending {
 }
 
 impl Flow {
-    /// An answer begins: it waits for the client.
+    /// Starts tracking a response, initially waiting for the client.
     pub fn begin(&self) -> Sending {
         let mut under_way = self.lock();
         let id = under_way.next;
@@ -39,7 +39,7 @@ impl Flow {
         }
     }
 
-    /// Waits until the client has taken nothing of some answer for so long.
+    /// Completes when some response has waited `timeout` for the client.
     pub async fn stalled(&self, patience: Duration) {
         loop {
             tokio::time::sleep(patience / 4).await;
@@ -58,12 +58,12 @@ impl Flow {
 }
 
 impl Sending {
-    /// The client took what there was: it is its turn again.
+    /// The client accepted the previous frame and the next one is ready: restarts the timer.
     pub fn taken(&self) {
         self.flow.lock().waiting.insert(self.id, Instant::now());
     }
 
-    /// There is nothing to take yet: it is our turn.
+    /// The body has no frame ready: stops the timer, since the client is not the cause.
     pub fn waits_for_us(&self) {
         self.flow.lock().waiting.remove(&self.id);
     }

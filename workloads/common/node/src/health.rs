@@ -1,4 +1,4 @@
-//! The health listener: `/livez`, `/readyz`, `/metrics`, `/status`. Read-only and plain, for the kubelet and for people.
+//! The health listener: `/livez`, `/readyz`, `/metrics` and `/status`. It is read-only and has no TLS.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +14,7 @@ use quorate_wire::MemberStatus;
 
 use crate::http::problem::{no_such_method, no_such_path};
 
-/// A sign of life: the loop that must not stand still touches it, the health listener looks at its age.
+/// Liveness signal: the main loop touches it, and `/livez` checks its age.
 #[derive(Clone, Debug)]
 pub struct Heartbeat(Arc<Beat>);
 
@@ -34,7 +34,7 @@ impl Default for Heartbeat {
 }
 
 impl Heartbeat {
-    /// Says: still moving.
+    /// Records that the main loop is making progress.
     pub fn touch(&self) {
         self.0.last_ms.store(self.now_ms(), Ordering::Relaxed);
     }
@@ -52,7 +52,7 @@ impl Heartbeat {
     }
 }
 
-/// What a member tells of itself.
+/// The source of a member's status and readiness.
 pub trait Vitals: Send + Sync + 'static {
     /// The document at `/status`.
     fn status(&self) -> MemberStatus;
@@ -76,7 +76,7 @@ pub struct Health<M> {
     pub member: M,
     /// Touched by the member's main loop, idle or not.
     pub heartbeat: Heartbeat,
-    /// The age of the heartbeat at which the process counts as wedged: longer than any disk stall that it shall sit out.
+    /// The heartbeat age at which liveness fails. It must exceed any disk stall that the member should survive.
     pub stalled_after: Duration,
     /// The process's metrics.
     pub registry: Registry,

@@ -1,4 +1,4 @@
-//! What any HTTP API needs: problem details, bodies within limits, admission, and counts of what was answered.
+//! Building blocks for HTTP APIs: problem details, bounded bodies, admission control and metrics.
 
 pub mod admission;
 pub mod base64;

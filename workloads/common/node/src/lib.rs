@@ -1,4 +1,4 @@
-//! What every member process needs, whatever it serves: configuration, telemetry, health, TLS, listeners, shutdown.
+//! The runtime shared by members of every kind: configuration, telemetry, health, TLS, listeners and shutdown.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod about;

@@ -1,4 +1,4 @@
-//! Opening a listener, with messages that say what to do.
+//! Opens a TCP listener, with errors that name the fix.
 
 use std::io;
 use std::net::SocketAddr;

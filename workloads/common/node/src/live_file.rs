@@ -1,14 +1,14 @@
-//! A file that says other things while the member runs, as those of a ConfigMap do.
+//! Polls a file that may change at run time, such as a mounted ConfigMap.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tokio::time::sleep;
 
-/// How often it is read again.
+/// How often the file is read.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// See the module.
+/// A file that is polled for changes.
 #[derive(Debug)]
 pub struct LiveFile {
     path: PathBuf,
@@ -16,22 +16,22 @@ pub struct LiveFile {
 }
 
 impl LiveFile {
-    /// One of which nothing was read yet.
+    /// Creates a watcher. The file is first read by `next`.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
         Self { path, last: None }
     }
 
-    /// Where it is.
+    /// The file's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// What it says, when that is something else than the last time.
+    /// Waits until the contents differ from the last result, and returns them.
     ///
     /// # Errors
-    /// Why it cannot be read; once, too.
+    /// The file cannot be read. The same error is returned only once in a row.
     pub async fn next(&mut self) -> Result<String, String> {
         loop {
             if self.last.is_some() {

@@ -4,11 +4,11 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGauge, IntGaugeVec, Opts, Registry, TextEncoder};
 
-/// A registry that already tells what runs here.
+/// Creates a registry with the build info and resident memory metrics.
 pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error> {
     let registry = Registry::new();
     let build = IntGaugeVec::new(
-        Opts::new("quorate_build_info", "Always 1; the labels say what runs"),
+        Opts::new("quorate_build_info", "Always 1; the labels give the kind and version"),
         &["kind", "version"],
     )?;
     build.with_label_values(&[kind, version]).set(1);
@@ -17,7 +17,7 @@ pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error
     Ok(registry)
 }
 
-/// What the process takes of its machine's memory: looked at whenever somebody asks.
+/// Collects the process's resident memory at each scrape.
 struct Resident(IntGauge);
 
 impl Resident {

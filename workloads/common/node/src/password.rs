@@ -1,13 +1,13 @@
-//! What clients must give.
+//! Reads the client password from a file.
 
 use std::path::Path;
 
 use anyhow::Context;
 
-/// Reads it from its file; a line's end is none of it. Blocks.
+/// Reads the password, without trailing newlines. Blocks.
 ///
 /// # Errors
-/// When the file cannot be read, or has none.
+/// The file is unreadable or empty.
 pub fn read(file: &Path) -> anyhow::Result<Vec<u8>> {
     let (read, file) = (std::fs::read(file), file.display());
     let mut password = read.with_context(|| {

@@ -1,15 +1,15 @@
-//! Lists of hosts or origins in settings.
+//! Host and origin patterns, for `allowed-hosts` and `allowed-origins`.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Serialize, Serializer};
 
-/// The names below one: `*.example.com` is `a.example.com` and `b.a.example.com`, not `example.com`.
+/// Matches subdomains: `*.example.com` matches `a.example.com` and `b.a.example.com`, but not `example.com`.
 const BELOW: &str = "*.";
 
-/// Hosts, as `store.example.com,*.shop.example.com`, or origins, as `https://panel.example.com`: in lower case, parted by
-/// commas, since a setting is one word.
+/// A comma-separated list of hosts (`store.example.com,*.shop.example.com`) or origins (`https://panel.example.com`), stored
+/// in lower case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Patterns(Vec<String>);
 
@@ -36,12 +36,12 @@ impl Serialize for Patterns {
 }
 
 impl Patterns {
-    /// Whether one of them fits a host or an origin, which is in lower case.
+    /// Whether any pattern matches `text`, which must be in lower case.
     pub fn hold(&self, text: &str) -> bool {
         self.0.iter().any(|pattern| fits(pattern, text))
     }
 
-    /// What is wrong with them as hosts.
+    /// Describes the first pattern that is not a valid host.
     pub fn host_fault(&self) -> Option<String> {
         let wrong = self.0.iter().find(|pattern| !is_host(pattern))?;
         Some(format!(
@@ -49,7 +49,7 @@ impl Patterns {
         ))
     }
 
-    /// What is wrong with them as origins.
+    /// Describes the first pattern that is not a valid origin.
     pub fn origin_fault(&self) -> Option<String> {
         let wrong = self.0.iter().find(|pattern| !is_origin(pattern))?;
         Some(format!(

@@ -1,4 +1,4 @@
-//! The program around a member: settings first, then a runtime, and an exit code that says what went wrong.
+//! A member's `main`: loads the settings, starts the runtime and maps errors to exit codes.
 
 use std::process::ExitCode;
 
@@ -6,14 +6,13 @@ use crate::config::{Loaded, Program, Settings, load};
 
 /// A flag, variable or file key is wrong (EX_USAGE).
 const USAGE: u8 = 64;
-/// It cannot start: a port, the data folder or the certificates (EX_CONFIG), as the message says.
+/// Startup failed because of a port, the data directory or the certificates (EX_CONFIG).
 const CONFIG: u8 = 78;
-/// A disk that is slow to answer a read holds a thread; the others go on. Without a disk more threads than cores only wake each
-/// other.
+/// Minimum worker threads for programs that read from disk, where a slow read blocks a thread. Other programs get one per
+/// core, since more would only add wakeups.
 const LEAST_THREADS: usize = 4;
 
-/// Runs the program with the settings that its process was given. `exit_code` knows the errors that come after the
-/// start; all others are of the start.
+/// Loads the settings and calls `run`. `exit_code` maps run-time errors; any other error counts as a startup failure.
 pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     program: Program,
     run: impl FnOnce(S) -> F,
@@ -53,7 +52,7 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     }
 }
 
-/// The error and its causes, without those that it tells itself.
+/// Formats an error with its causes, skipping those that its message already contains.
 fn told(error: &anyhow::Error) -> String {
     let mut text = error.to_string();
     for cause in error.chain().skip(1).map(ToString::to_string) {

@@ -1,5 +1,5 @@
-//! From names to addresses: a hosts file first (the embedded host supplies one), then the system's DNS. Nothing
-//! is kept beyond the file itself: a pod that comes back elsewhere is found there at the next connection.
+//! Name resolution: a hosts file first (the embedded host supplies one), then the system's DNS. DNS results are not cached, so
+//! the next connection finds a rescheduled pod at its new address.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -27,7 +27,7 @@ pub enum ResolveError {
     Unknown {
         /// The name.
         host: String,
-        /// What DNS said.
+        /// The DNS error.
         detail: String,
     },
 }
@@ -62,7 +62,7 @@ impl Resolver {
         }
     }
 
-    /// The address that the hosts file has for a name: a name that DNS does not know, as a rule.
+    /// Looks a name up in the hosts file only.
     pub fn in_hosts_file(&self, host: &str) -> Option<IpAddr> {
         self.hosts.as_ref()?.lookup(host)?.first().copied()
     }
@@ -153,7 +153,7 @@ impl Hosts {
             Err(error) => {
                 let complaint = error.to_string();
                 if self.complaint.as_ref() != Some(&complaint) {
-                    tracing::warn!(file = %path.display(), %error, "hosts-file cannot be read: what it said before stands");
+                    tracing::warn!(file = %path.display(), %error, "hosts-file cannot be read: keeping its previous entries");
                 }
                 self.complaint = Some(complaint);
             }
@@ -161,7 +161,7 @@ impl Hosts {
     }
 }
 
-/// `IP NAME...` per line, `#` begins a comment; lines that say something else are left out, as every resolver does.
+/// Parses `IP NAME...` lines. `#` starts a comment, and malformed lines are ignored, as in other resolvers.
 fn parse(text: &str) -> BTreeMap<String, Vec<IpAddr>> {
     let mut names: BTreeMap<String, Vec<IpAddr>> = BTreeMap::new();
     for line in text.lines() {
@@ -220,7 +220,7 @@ mod tests {
         fs::remove_file(&path).unwrap();
         assert!(
             resolver.resolve("a-0.peers.invalid:7071").await.is_ok(),
-            "what it said before stands"
+            "the previous entries are kept"
         );
     }
 

@@ -1,4 +1,4 @@
-//! Serving HTTP on a listener: a bounded number of connections, with or without TLS, drained at the end.
+//! The HTTP server: a connection limit, optional TLS, timeouts and graceful shutdown.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -39,45 +39,45 @@ use crate::stall::Impatient;
 use crate::tls::Tls;
 use crate::unreadable::{Answered, Explained, Turn};
 
-/// Whoever has not sent the head of a first request within this time loses the connection. (In tests sooner.)
+/// How long a new connection has to send its first request's headers.
 const FIRST_HEAD: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
-/// Whoever does not send the head of a next request within this time loses the connection; idle ones too, since hyper
-/// does not tell a head that comes slowly from one that has not begun.
+/// How long a connection has to send each later request's headers. This also closes idle connections, since hyper cannot
+/// distinguish slow headers from none.
 const NEXT_HEAD: Duration = Duration::from_secs(30);
-/// An HTTP/2 connection that answers no ping for this long is gone.
+/// The HTTP/2 keep-alive ping interval.
 const PING: Duration = Duration::from_secs(20);
-/// A client that takes nothing of its answer for this long is gone. (In tests sooner.)
+/// A connection is closed if the client reads nothing of a response for this long.
 const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
-/// The head of an HTTP/2 request: room for keys whose bytes are all percent-encoded.
+/// HTTP/2 header list limit, large enough for fully percent-encoded keys.
 const MAX_HEAD_BYTES: u32 = 128 << 10;
-/// Requests under way on one HTTP/2 connection.
+/// Concurrent streams per HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
-/// Of a frugal listener: the head of a request, and what is read or kept for sending at a time.
+/// Low-memory listeners: the limit on request headers and on the read and send buffers.
 const FRUGAL_BYTES: u32 = 16 << 10;
-/// Its requests under way on one HTTP/2 connection.
+/// Low-memory listeners: concurrent streams per HTTP/2 connection.
 const FRUGAL_STREAMS: u32 = 8;
-/// What such a connection may have sent that nobody has read: the least that HTTP/2 knows.
+/// Low-memory listeners: the connection's receive window. This is the smallest initial size in HTTP/2.
 const FRUGAL_WINDOW: u32 = 65_535;
-/// So many connections above the limit are told so; those beyond are closed without a word.
+/// This many connections over the limit get a 503. Further ones are closed without a response.
 pub(crate) const TOLD: usize = 64;
-/// After an accept that failed (no file descriptors, say) the next try waits.
+/// The delay after a failed accept, for example when file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a listener serves.
+/// An HTTP server on one listener.
 pub struct Server {
     /// In logs and metrics, as `client`.
     pub name: &'static str,
     /// An open listener.
     pub listener: TcpListener,
-    /// Certificates, when it speaks TLS, and what it demands.
+    /// The certificates, if the listener uses TLS.
     pub tls: Option<Arc<Tls>>,
-    /// What clients must show.
+    /// Whether clients need a certificate.
     pub demand: Demand,
-    /// Who may call.
+    /// The allowed hosts and origins.
     pub callers: Callers,
-    /// The most connections at a time.
+    /// The limit on concurrent connections.
     pub max_connections: usize,
-    /// Whether each holds little memory, at the price of short heads.
+    /// Whether connections use small buffers, which limits request headers to 16 KiB.
     pub is_frugal: bool,
     /// The routes.
     pub routes: Router,
@@ -95,7 +95,7 @@ pub struct ConnectionMetrics {
 }
 
 impl ConnectionMetrics {
-    /// Registers them.
+    /// Creates and registers the metrics.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let open = IntGaugeVec::new(
             Opts::new("quorate_connections", "Open connections"),
@@ -114,7 +114,7 @@ impl ConnectionMetrics {
     }
 }
 
-/// How connections are spoken with.
+/// The HTTP/1 and HTTP/2 connection settings.
 fn protocols(is_frugal: bool) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
@@ -140,8 +140,8 @@ fn protocols(is_frugal: bool) -> auto::Builder<TokioExecutor> {
 }
 
 impl Server {
-    /// Serves until `stop`, then lets the requests under way end. Bound the wait for it with
-    /// [`crate::shutdown::drain`]; what is still open when the future is dropped is cut off with the runtime.
+    /// Serves until `stop`, then waits for in-flight requests. Bound that wait with [`crate::shutdown::drain`]; connections
+    /// still open when the future is dropped end with the runtime.
     pub async fn run(mut self, stop: CancellationToken) {
         self.routes = self.guarded();
         let (within, above) = (
@@ -178,8 +178,7 @@ impl Server {
         connections.shutdown().await;
     }
 
-    /// The routes, and before them what every listener demands: what is not let in is counted and told all the same, to
-    /// clients that still send too.
+    /// Wraps the routes in the shared middleware. Rejected requests are counted too, and their bodies are drained.
     fn guarded(&mut self) -> Router {
         let guard = Arc::new(Guard {
             callers: std::mem::take(&mut self.callers),
@@ -191,7 +190,7 @@ impl Server {
         std::mem::take(&mut self.routes).layer(from_fn_with_state(guard, answer))
     }
 
-    /// Serves one connection in a task of its own: a slow handshake holds up nobody else.
+    /// Serves one connection in its own task, so that a slow handshake blocks no other.
     fn connection(
         &self,
         stream: TcpStream,
@@ -209,7 +208,7 @@ impl Server {
         let is_frugal = self.is_frugal;
         tokio::spawn(async move {
             let _permit = permit;
-            // Answers are small and a client waits for each.
+            // Responses are small and the client waits for each.
             let _ = stream.set_nodelay(true);
             let conn = match Conn::accept(stream, tls.as_ref(), demand).await {
                 Ok(conn) => conn,
@@ -233,8 +232,8 @@ impl Server {
                 async move {
                     let mut answer = answer.await?;
                     let sending = flow.map(|flow| flow.begin());
-                    // axum counts the bytes of every body; of what was not modified the length would be that of what was,
-                    // and of no content there is none to tell (RFC 9110, section 8.6).
+                    // axum sets Content-Length from the body. On a 304 it would have to be the length of the unsent
+                    // representation, and a 204 must have none (RFC 9110, section 8.6).
                     let has_no_length = [StatusCode::NOT_MODIFIED, StatusCode::NO_CONTENT];
                     if has_no_length.contains(&answer.status()) {
                         answer.headers_mut().remove(header::CONTENT_LENGTH);
@@ -251,7 +250,7 @@ impl Server {
                 }
             });
             let mut served = after_its_streams(served, &has_streams);
-            // hyper-util waits without end for the bytes that tell HTTP/1 from HTTP/2.
+            // hyper-util has no timeout for the bytes that distinguish HTTP/1 from HTTP/2.
             let ended = match timeout(FIRST_HEAD, &mut served).await {
                 Ok(ended) => ended,
                 Err(_) if asked.load(Ordering::Relaxed) => served.await,
@@ -265,8 +264,8 @@ impl Server {
     }
 }
 
-/// A connection that lets whoever else can run go first. Each stream of HTTP/2 is a task, and tokio runs whom a task wakes right
-/// after it: every answer would leave in a write of its own.
+/// Makes an HTTP/2 connection yield before each poll, to batch writes. Each stream is a task, and tokio runs a woken task
+/// right after its waker (the LIFO slot), so every response would otherwise get its own write.
 fn after_its_streams<F: Future>(
     mut connection: Pin<&mut F>,
     has_streams: &AtomicBool,
@@ -282,13 +281,13 @@ fn after_its_streams<F: Future>(
     })
 }
 
-/// What stands before the routes of a listener.
+/// The state of the shared middleware.
 struct Guard {
     callers: Callers,
     observed: Observed,
 }
 
-/// Middleware: all of it, since each layer of axum's copies those below for every request.
+/// The shared middleware. It is one function because each axum layer clones the layers below it for every request.
 async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
     let Guard { callers, observed } = &*guard;
     let answer = |request: Request| async move {
@@ -304,7 +303,7 @@ async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
     observed.observe(request, answer).await
 }
 
-/// What the other side may have missed.
+/// The likely cause of a failed handshake.
 fn hint(demand: Demand) -> &'static str {
     match demand {
         Demand::Nothing => "this listener speaks TLS; the client must trust ca.crt of tls-dir",
@@ -314,7 +313,7 @@ fn hint(demand: Demand) -> &'static str {
     }
 }
 
-/// Answers every request: too many connections.
+/// Responds to every request with 503 `too-many-connections`.
 fn refuse(limit: usize) -> axum::routing::MethodRouter {
     axum::routing::any(move || async move {
         let detail = format!(

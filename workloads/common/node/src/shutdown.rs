@@ -1,4 +1,4 @@
-//! Stopping: the first SIGTERM or SIGINT asks the process to drain, a second one ends it at once.
+//! Graceful shutdown: the first SIGTERM or SIGINT starts draining, and a second one exits immediately.
 
 use std::io;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-/// The exit code of a process that was told twice to stop.
+/// The exit code after a second signal.
 const EXIT_AT_ONCE: i32 = 1;
 
-/// Listens for signals from now on; the token is cancelled by the first. Within a tokio runtime.
+/// Installs the signal handlers. The first signal cancels the returned token. Requires a tokio runtime.
 pub fn on_signal() -> io::Result<CancellationToken> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -38,14 +38,14 @@ pub fn on_signal() -> io::Result<CancellationToken> {
     Ok(stop)
 }
 
-/// Waits for what drains, no longer than the deadline. Whether it was done in time.
+/// Waits for `work` for at most `deadline`. Returns whether it finished.
 pub async fn drain(what: &str, deadline: Duration, work: impl Future<Output = ()>) -> bool {
     let done = tokio::time::timeout(deadline, work).await.is_ok();
     if !done {
         tracing::warn!(
             what,
             deadline_ms = deadline.as_millis() as u64,
-            "did not drain in time: going on without"
+            "did not drain in time: continuing the shutdown"
         );
     }
     done

@@ -1,5 +1,4 @@
-//! A connection that does not wait for ever for a client that takes nothing: what is on its way to it holds memory
-//! and its share of the limits.
+//! Write timeout for connections. Data pending for a client that does not read holds memory and admission budget.
 
 use std::io;
 use std::pin::Pin;
@@ -9,7 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-/// Fails once the other side has taken nothing for so long although there was something to take.
+/// A connection whose writes fail with `TimedOut` after making no progress for `timeout`.
 #[derive(Debug)]
 pub struct Impatient<C> {
     conn: C,
@@ -27,7 +26,7 @@ impl<C> Impatient<C> {
         }
     }
 
-    /// Passes on what came of a write; lets the time run while it waits.
+    /// Passes a write's result through, and runs the timer while the write is pending.
     fn judge<T>(
         &mut self,
         written: Poll<io::Result<T>>,
@@ -124,7 +123,7 @@ mod tests {
         });
         let mut conn = Impatient::new(near, PATIENCE);
         conn.write_all(&[0; 256]).await.unwrap();
-        // Nothing was to be taken meanwhile: silence alone is no stall.
+        // Idle time without a pending write is not a stall.
         sleep(PATIENCE * 2).await;
         slow.await.unwrap();
     }

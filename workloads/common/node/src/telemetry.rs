@@ -1,4 +1,4 @@
-//! Logs: one line per event on standard error, for people or as JSON.
+//! Logging: one line per event on standard error, as text or JSON.
 
 use std::str::FromStr;
 
@@ -6,17 +6,17 @@ use serde::Serialize;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// How a log line looks.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     Human,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// What is logged, in the words of tracing's `EnvFilter`: `info`, or `info,quorate_group=debug`.
+/// A log filter in tracing's `EnvFilter` syntax, such as `info` or `info,quorate_group=debug`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct LogFilter(String);
@@ -35,7 +35,7 @@ impl std::fmt::Display for LogFilter {
     }
 }
 
-/// Begins to log. Once per process.
+/// Initializes logging. Call it once per process.
 pub fn init(format: LogFormat, filter: &LogFilter) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(&filter.0)?;
     let builder = tracing_subscriber::fmt()

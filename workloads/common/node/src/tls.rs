@@ -1,7 +1,6 @@
 //! Certificates of a member: `tls.crt`, `tls.key` and `ca.crt` in one folder, re-read when they change.
 //!
-//! Every handshake asks for the configuration that is current then, so a rotation needs no restart; connections
-//! that are open already stay as they are.
+//! Every handshake uses the current configuration, so rotation needs no restart. Open connections are not affected.
 
 use std::fs;
 use std::io;
@@ -36,15 +35,15 @@ pub enum TlsError {
     Read {
         /// The file.
         file: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// What the files hold is of no use.
+    /// The files' contents are invalid.
     #[error("tls-dir: {dir}: {fault}")]
     Useless {
         /// The folder.
         dir: PathBuf,
-        /// Why.
+        /// The cause.
         fault: Fault,
     },
     /// rustls refused the configuration.
@@ -56,14 +55,14 @@ pub enum TlsError {
 #[derive(Debug)]
 pub struct Tls {
     dir: PathBuf,
-    /// By which the member is called; the certificate must have them.
+    /// The names that the certificate must cover.
     names: Vec<String>,
     current: RwLock<Configs>,
     seen: Mutex<Stamps>,
     complaint: Mutex<Option<String>>,
 }
 
-/// What the latest good files make.
+/// The rustls configurations built from the latest valid files.
 #[derive(Clone, Debug)]
 struct Configs {
     open: Arc<ServerConfig>,
@@ -75,8 +74,7 @@ struct Configs {
 /// Length and time of change of each file; `None` where there is no file.
 type Stamps = [Option<(u64, SystemTime)>; 3];
 
-/// The certificates in `dir`, kept up to date from now on, if there is one. They must name the member as it is called.
-/// Within a tokio runtime.
+/// Loads the certificates in `dir`, if given, and keeps reloading them. They must cover `names`. Requires a tokio runtime.
 pub fn open(dir: Option<&Path>, names: &[&str]) -> Result<Option<Arc<Tls>>, TlsError> {
     let Some(dir) = dir else {
         tracing::warn!(
@@ -90,7 +88,7 @@ pub fn open(dir: Option<&Path>, names: &[&str]) -> Result<Option<Arc<Tls>>, TlsE
 }
 
 impl Tls {
-    /// Reads the folder of somebody whom nobody calls.
+    /// Loads certificates without checking their names, for a process that is only a client.
     ///
     /// # Errors
     /// A file is missing or malformed, key and certificate do not fit, or peers would refuse the certificate.
@@ -98,7 +96,7 @@ impl Tls {
         Self::of_member(dir, &[])
     }
 
-    /// Reads the folder of somebody who is called so.
+    /// Loads certificates that must cover `names`.
     ///
     /// # Errors
     /// As [`Tls::load`], and where the certificate lacks a name.
@@ -117,7 +115,7 @@ impl Tls {
         })
     }
 
-    /// What is wrong with the certificates while the member serves, the gravest first.
+    /// The most severe current problem with the certificates: expiry, a failed reload, or imminent expiry.
     pub fn problem(&self) -> Option<MemberProblem> {
         let told = |code: &str, message| MemberProblem {
             code: code.into(),
@@ -129,7 +127,7 @@ impl Tls {
         if let Some(how) = credentials.out_of_time(now) {
             let next = complaint.unwrap_or_else(|| "put a renewed one into the Secret".to_owned());
             let words = format!(
-                "the certificate in use {how}, and nobody who verifies it talks to this member: {next}"
+                "the certificate in use {how}, so peers and clients reject this member: {next}"
             );
             return Some(told(EXPIRED_CERTIFICATES, words));
         }
@@ -140,22 +138,22 @@ impl Tls {
         Some(told(BAD_CERTIFICATES, message))
     }
 
-    /// How many seconds the certificates in use are valid still; fewer than none when they are no more.
+    /// Seconds until the certificates in use expire. Negative after expiry.
     pub fn seconds_left(&self) -> i64 {
         self.configs().credentials.seconds_left(Timestamp::now())
     }
 
-    /// For listeners that anybody may open: the server shows its certificate and asks for none.
+    /// The server configuration without client authentication.
     pub fn server(&self) -> Arc<ServerConfig> {
         self.configs().open
     }
 
-    /// For listeners that demand a client certificate of the same authority (peers, admin).
+    /// The server configuration for mutual TLS (peer and admin listeners).
     pub fn mutual_server(&self) -> Arc<ServerConfig> {
         self.configs().mutual
     }
 
-    /// For connections to peers: shows our certificate, demands one of the authority that names the host dialled.
+    /// The client configuration for peers: presents our certificate and verifies the peer's against the CA and the host name.
     pub fn client(&self) -> Arc<ClientConfig> {
         self.configs().client
     }
@@ -176,7 +174,7 @@ impl Tls {
         Ok(true)
     }
 
-    /// Looks at the files every two seconds, for ever; run it as a task of its own.
+    /// Polls the files every two seconds, forever. Run it as its own task.
     pub async fn watch(self: Arc<Self>) {
         loop {
             tokio::time::sleep(POLL).await;
@@ -194,7 +192,7 @@ impl Tls {
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
             if let Some(error) = complaint.as_ref().filter(|_| *told != complaint) {
-                // A half-written set is normal for a moment: said once, tried again at every poll.
+                // A half-written set is normal during rotation: log once, and retry at every poll.
                 tracing::warn!(%error, "changed certificates cannot be used; the old ones stay in use");
             }
             *told = complaint;
@@ -216,7 +214,7 @@ fn stamps(dir: &Path) -> Stamps {
     })
 }
 
-/// A certificate that every peer will refuse is better found here than in a hundred failed handshakes.
+/// Reads and validates the files, so that a certificate that peers would reject fails here and not in every handshake.
 fn read(dir: &Path, names: &[String]) -> Result<Configs, TlsError> {
     let file = |name: &str| {
         let file = dir.join(name);
@@ -253,7 +251,7 @@ fn configs(credentials: Credentials) -> Result<Configs, TlsError> {
         .with_cert_resolver(own.clone());
     for config in [&mut open, &mut mutual] {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        // A resumed session skips the certificates: a revoked authority would live on in it.
+        // Resumption skips certificate checks, so a removed CA would stay trusted.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
     }
@@ -271,7 +269,7 @@ fn configs(credentials: Credentials) -> Result<Configs, TlsError> {
     })
 }
 
-/// How long the certificates in use are valid still, as a metric that is looked at when it is asked for.
+/// Collects the certificates' remaining validity at each scrape.
 struct Remaining {
     tls: Arc<Tls>,
     gauge: IntGauge,
@@ -288,11 +286,11 @@ impl Collector for Remaining {
     }
 }
 
-/// Registers the metric of how long these certificates last.
+/// Registers `quorate_certificate_remaining_seconds`.
 pub(crate) fn measure(tls: &Arc<Tls>, registry: &Registry) -> Result<(), prometheus::Error> {
     let gauge = IntGauge::new(
         "quorate_certificate_remaining_seconds",
-        "Until the certificate in use runs out; negative when it has",
+        "Seconds until the certificate in use expires; negative after expiry",
     )?;
     let tls = Arc::clone(tls);
     registry.register(Box::new(Remaining { tls, gauge }))

@@ -1,4 +1,4 @@
-//! One trace from a client's request to its commit, across members (W3C trace context).
+//! W3C trace context, which follows a request from the client to its commit, across members.
 
 use std::fmt;
 
@@ -94,12 +94,12 @@ tokio::task_local! {
     static CURRENT: Option<TraceContext>;
 }
 
-/// Runs what belongs to a client's trace: [`current`] is `trace` in it.
+/// Runs `work` with `trace` as the [`current`] trace context.
 pub async fn within<F: Future>(trace: Option<TraceContext>, work: F) -> F::Output {
     CURRENT.scope(trace, work).await
 }
 
-/// The trace that this task works for, if the client named one.
+/// This task's trace context, if the client sent one.
 pub fn current() -> Option<TraceContext> {
     CURRENT.try_with(|trace| *trace).ok().flatten()
 }

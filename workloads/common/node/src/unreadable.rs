@@ -1,8 +1,8 @@
-//! What hyper refuses before it asks the service (a head that is malformed, or too large) it answers itself, with an
-//! empty body. Here such an answer becomes a problem, as every other refusal is (but to HEAD, whose answers have none).
+//! Adds problem details to hyper's own error responses. hyper rejects malformed or oversized headers itself, with an empty
+//! body. This wrapper gives those responses a body like every other error has, except for HEAD requests.
 //!
-//! hyper asks the service for every request that it can read, and reads the next head only after it has flushed the
-//! answer to the last. So what it writes while nobody has been asked since the last flush is its own.
+//! hyper calls the service for every request that it can parse, and reads the next request only after flushing the last
+//! response. So if the service was not called since the last flush, whatever hyper writes is its own response.
 
 use std::io::{self, Write as _};
 use std::pin::Pin;
@@ -19,35 +19,35 @@ use tokio::time::{Sleep, sleep};
 use crate::flow::Sending;
 use crate::http::problem::Refusal;
 
-/// Whoever is still sending when the connection closes loses the answer, so the rest is read; so long, and no longer.
+/// How long input is drained before closing. A client that is still sending would otherwise lose the response to a reset.
 const LINGER: Duration = Duration::from_secs(2);
 const EMPTY: &[u8] = b"content-length: 0\r\n";
 const HEAD: &[u8] = b"HEAD ";
 
-/// Whose turn it is on one connection: the service's, or hyper's.
+/// Tracks whether the bytes written to a connection come from the service or from hyper itself.
 #[derive(Clone, Debug, Default)]
 pub struct Turn(Arc<Asked>);
 
 #[derive(Debug, Default)]
 struct Asked {
-    /// The service is at work, or its answer is not yet handed over whole.
+    /// The service is running, or its response is not completely written.
     now: AtomicBool,
     since_flush: AtomicBool,
 }
 
-/// The service was asked; it is answering until this is dropped.
+/// Marks the service as active until dropped.
 #[derive(Debug)]
 pub struct Answering(Turn);
 
 impl Turn {
-    /// The service is asked.
+    /// Records a call to the service.
     pub fn begin(&self) -> Answering {
         self.0.now.store(true, SeqCst);
         self.0.since_flush.store(true, SeqCst);
         Answering(self.clone())
     }
 
-    /// Whether an answer of the service's was just finished.
+    /// Records a flush. Returns whether it completed a response from the service.
     fn flushed(&self) -> bool {
         !self.0.now.load(SeqCst) && self.0.since_flush.swap(false, SeqCst)
     }
@@ -59,18 +59,18 @@ impl Drop for Answering {
     }
 }
 
-/// A body that the service answers with.
+/// A response body that holds the [`ActivityGuard`] and reports HTTP/2 progress.
 #[derive(Debug)]
 pub struct Answered<B> {
     body: B,
-    /// Over HTTP/2: what tells whether the client takes it.
+    /// HTTP/2 only: detects a client that does not read.
     sending: Option<Sending>,
     begun: bool,
     _until_sent: Answering,
 }
 
 impl<B> Answered<B> {
-    /// The turn ends with the body.
+    /// Wraps a body. The guard is released when the body is dropped.
     pub fn new(body: B, answering: Answering, sending: Option<Sending>) -> Self {
         Self {
             body,
@@ -100,7 +100,7 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answered<B> {
         frame
     }
 
-    /// Over HTTP/2 the end is one more thing to take: hyper asks for it only when all before has gone out.
+    /// Over HTTP/2, forces one more poll for the end of the body. hyper makes it only after all earlier frames are sent.
     fn is_end_stream(&self) -> bool {
         let is_ended = self.body.is_end_stream();
         is_ended && !(self.begun && self.sending.is_some())
@@ -111,14 +111,14 @@ impl<B: Body<Data = Bytes> + Unpin> Body for Answered<B> {
     }
 }
 
-/// A connection on which hyper's own answers say what is wrong.
+/// A connection that adds problem details to hyper's own error responses.
 #[derive(Debug)]
 pub struct Explained<C> {
     conn: C,
     turn: Turn,
-    /// How the next head begins, as far as [`HEAD`] is long: an answer to HEAD has no body, whoever gives it.
+    /// The first bytes of the next request, to recognize [`HEAD`], whose response must have no body.
     begins: Vec<u8>,
-    /// What is still to be written in place of an answer of hyper's.
+    /// The unwritten rest of the response that replaces hyper's.
     instead: Vec<u8>,
     lingering: Option<Pin<Box<Sleep>>>,
 }
@@ -135,9 +135,9 @@ impl<C> Explained<C> {
         }
     }
 
-    /// Takes the bytes over if they are an answer of hyper's own.
+    /// Replaces `bytes` if they are hyper's own error response. Returns whether it did.
     fn take(&mut self, bytes: &[u8]) -> bool {
-        // Of a request that came in one piece with the last it is not known what it was: hyper's own answer fits any.
+        // The method of a pipelined request is unknown. hyper's empty response is valid for any method.
         let may_have_body = self.begins.len() == HEAD.len() && self.begins != HEAD;
         if self.turn.0.since_flush.load(SeqCst) || !may_have_body {
             return false;
@@ -164,7 +164,7 @@ impl<C: AsyncWrite + Unpin> Explained<C> {
     }
 }
 
-/// The answer with a body, if `bytes` are the head of one without that says that a request cannot be read.
+/// If `bytes` are an empty 400, 414 or 431 response, returns it with a problem details body.
 fn explain(bytes: &[u8]) -> Option<Vec<u8>> {
     let status = bytes.strip_prefix(b"HTTP/1.")?.get(2..5)?;
     let (kind, title, detail) = match status {
@@ -214,7 +214,7 @@ impl<C: AsyncRead + Unpin> AsyncRead for Explained<C> {
         ready!(Pin::new(&mut this.conn).poll_read(cx, buf))?;
         let missing = HEAD.len() - this.begins.len();
         let begins = buf.filled()[before..].iter();
-        // hyper passes over empty lines before a head.
+        // hyper skips empty lines before a request.
         let begins = begins.skip_while(|byte| this.begins.is_empty() && b"\r\n".contains(byte));
         let begins: Vec<u8> = begins.take(missing).copied().collect();
         this.begins.extend(begins);

@@ -1,28 +1,28 @@
-//! All that is wrong with a configuration, told at once.
+//! Configuration errors, collected so that all are reported at once.
 
 use super::names::Names;
 
-/// Collects what is wrong.
+/// Collects configuration errors.
 #[derive(Debug, Default)]
 pub struct Faults(Vec<String>);
 
 impl Faults {
-    /// Something is wrong with the setting of the field `id`; `what` completes the sentence that its names begin.
+    /// Adds an error for the setting with field name `id`. The message is printed after the setting's names.
     pub fn add(&mut self, id: &str, what: impl std::fmt::Display) {
         self.0.push(format!("{}: {what}", Names::of(id)));
     }
 
-    /// Something is wrong that belongs to no single setting.
+    /// Adds an error that belongs to no single setting.
     pub fn other(&mut self, what: impl Into<String>) {
         self.0.push(what.into());
     }
 
-    /// Whether nothing is wrong so far.
+    /// Whether there are no errors so far.
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Fails if anything is wrong.
+    /// Fails if any error was added.
     pub(super) fn done(&mut self) -> Result<(), ConfigError> {
         match self.0.is_empty() {
             true => Ok(()),
@@ -31,7 +31,7 @@ impl Faults {
     }
 }
 
-/// The configuration cannot be used: one line for each thing that is wrong.
+/// An invalid configuration, with one line per error.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ConfigError(pub Vec<String>);
 

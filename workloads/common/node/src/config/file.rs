@@ -1,4 +1,4 @@
-//! The file of settings.
+//! Reads the YAML settings file.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -28,7 +28,7 @@ pub(super) fn read(path: &Path, command: &Command, faults: &mut Faults) -> Value
             faults.add(
                 super::CONFIG,
                 format_args!(
-                    "{} is no flat YAML map of settings: {error}",
+                    "{} is not a flat YAML map of settings: {error}",
                     path.display()
                 ),
             );

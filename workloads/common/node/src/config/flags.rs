@@ -1,4 +1,4 @@
-//! What clap does for us: reading flags, and turning each value into its type.
+//! Uses clap to read flags and to parse each value into its type.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -17,10 +17,10 @@ pub(super) enum Flags {
     Print(String),
 }
 
-/// Reads the flags without judging their values.
+/// Reads the flags without parsing their values.
 pub(super) fn read(command: &Command, mut arguments: Vec<OsString>, faults: &mut Faults) -> Flags {
     let raw = bare(command).mut_args(|arg| match arg.get_action() {
-        // One that is given twice must not hide what else is wrong: `given` tells of it.
+        // A repeated flag must not hide other errors; `given` reports it.
         ArgAction::Set => arg
             .value_parser(OsStringValueParser::new())
             .action(ArgAction::Append),
@@ -54,7 +54,7 @@ pub(super) fn read(command: &Command, mut arguments: Vec<OsString>, faults: &mut
     }
 }
 
-/// Whether one value alone is good.
+/// Parses one value alone. Returns whether it is valid.
 pub(super) fn check(
     command: &Command,
     arg: &Arg,
@@ -70,7 +70,7 @@ pub(super) fn check(
     parsed.is_ok()
 }
 
-/// The settings of values that are good each by itself.
+/// Builds the settings from values that passed `check`.
 pub(super) fn build<S: FromArgMatches>(
     command: &Command,
     values: &[(&str, OsString)],
@@ -136,7 +136,7 @@ fn given(
     given
 }
 
-/// Takes an unknown argument away, so that what is wrong with the others is found too.
+/// Removes an unknown argument, so that parsing can continue and find further errors.
 fn drop_unknown(error: &clap::Error, arguments: &mut Vec<OsString>) -> bool {
     let (ErrorKind::UnknownArgument, Some(ContextValue::String(unknown))) =
         (error.kind(), error.get(ContextKind::InvalidArg))

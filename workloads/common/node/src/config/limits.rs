@@ -1,10 +1,10 @@
-//! Settings, held against the table that says the limits of their kind.
+//! Validates settings against the limits table of their kind.
 
 use quorate_wire::{Limit, Relation};
 
 use super::{Faults, Settings};
 
-/// Tells each setting that is beyond its limit, and those that do not fit together.
+/// Reports each setting that is out of range, and each violated relation between two settings.
 pub fn check_limits(
     settings: &impl Settings,
     limits: &[Limit],

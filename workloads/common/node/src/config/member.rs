@@ -1,11 +1,11 @@
-//! What every kind's members are told of themselves.
+//! Validates the settings that members of every kind share.
 
 use std::net::IpAddr;
 
 use super::Faults;
 use crate::address::{bind_address_fault, name_fault};
 
-/// Tells a name that is none, an address that nobody can bind to, and ports that others could not know or that two listeners share.
+/// Reports invalid names, an unusable bind address, and ports that are 0 or used twice.
 pub fn check_member(
     (cluster, name): (&str, &str),
     bind_address: IpAddr,
@@ -22,7 +22,7 @@ pub fn check_member(
     }
     for (at, (id, port)) in ports.iter().enumerate() {
         if *port == 0 {
-            faults.add(id, "must not be 0: others must know it");
+            faults.add(id, "must not be 0: peers and clients need a fixed port");
         } else if ports[..at].iter().any(|(_, other)| other == port) {
             faults.add(
                 id,

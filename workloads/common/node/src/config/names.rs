@@ -1,6 +1,6 @@
-//! One name, three spellings.
+//! The flag, environment variable and file key of a setting.
 
-/// How a setting is called. A field `client_port` is the flag `--client-port`, the variable `QUORATE_CLIENT_PORT`
+/// The names of a setting. A field `client_port` is the flag `--client-port`, the variable `QUORATE_CLIENT_PORT`
 /// and the file key `clientPort`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Names {

@@ -169,7 +169,7 @@ fn a_bad_file_is_named() {
         "name: {a: b}\n",
     ] {
         let found = faults(&["--name", "a"], &[], text).join("\n");
-        assert!(found.contains("is no flat YAML map"), "{text}: {found}");
+        assert!(found.contains("is not a flat YAML map"), "{text}: {found}");
     }
     let missing = load_from::<Sample>(
         PROGRAM,

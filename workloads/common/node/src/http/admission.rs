@@ -1,4 +1,4 @@
-//! How many requests, and how many bytes of them, this member holds at a time.
+//! Admission control: bounds the number and total size of in-flight requests and responses.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -17,13 +17,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::problem::{Refusal, busy, too_large};
 
-/// A larger answer is sent in pieces of so many bytes.
+/// Larger responses are sent in chunks of this size.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// No connection holds more than one part of so many. One request or answer it may always have, whatever its size.
+/// A connection may use `1 / CONNECTION_SHARES` of each budget, but always one request or response of any size.
 const PARTS: usize = 8;
 
-/// What is left. Requests and answers have as many bytes each: whoever reads slowly keeps nobody from writing.
+/// The remaining budgets. Requests and responses have separate byte budgets, so slow readers cannot block writers.
 #[derive(Debug)]
 pub struct Admission {
     requests: Budget,
@@ -31,7 +31,7 @@ pub struct Admission {
     answers: Budget,
 }
 
-/// A request that was let in; dropped when it is answered.
+/// An admitted request. Dropping it releases its budget.
 #[derive(Debug)]
 pub struct Admitted {
     _request: Part,
@@ -39,7 +39,7 @@ pub struct Admitted {
 }
 
 impl Admission {
-    /// Room for so many requests of so many bytes together, and for answers of as many.
+    /// Allows `requests` concurrent requests with `bytes` in total, and another `bytes` for responses.
     pub fn new(requests: usize, bytes: usize) -> Self {
         Self {
             requests: Budget::new("max-pending-requests", requests, |held| &held.requests),
@@ -48,7 +48,7 @@ impl Admission {
         }
     }
 
-    /// Lets a request in, before its body is read: with the length that it names, else with the most that it may have.
+    /// Admits a request before its body is read. Reserves its `Content-Length`, or `limit` if it has none.
     pub fn admit(
         &self,
         held: &Held,
@@ -71,8 +71,8 @@ impl Admission {
         })
     }
 
-    /// The body of an answer. A large one counts until it is sent: many clients that read slowly must not fill the
-    /// memory. It leaves in pieces, since a piece that was handed over counts no more.
+    /// Builds a response body. A large one counts against the budget until it is sent, so that slow readers cannot exhaust
+    /// memory. It is chunked, because data already handed to hyper is no longer counted.
     pub fn answer(&self, held: &Held, bytes: Bytes) -> Result<Body, Refusal> {
         if bytes.len() <= PIECE_BYTES {
             return Ok(bytes.into());
@@ -85,7 +85,7 @@ impl Admission {
     }
 }
 
-/// What the requests of one connection hold. The shell puts it into each of them.
+/// The budget used by one connection. The server adds it to the extensions of each request.
 #[derive(Clone, Debug, Default)]
 pub struct Held(Arc<Amounts>);
 
@@ -104,7 +104,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Held {
     }
 }
 
-/// So much of one thing, for all and for each.
+/// A resource limit, in total and per connection.
 #[derive(Debug)]
 struct Budget {
     name: &'static str,
@@ -113,7 +113,7 @@ struct Budget {
     of: fn(&Amounts) -> &AtomicUsize,
 }
 
-/// A part of a budget, until it is dropped.
+/// A reserved amount of a budget, released on drop.
 #[derive(Debug)]
 struct Part {
     permit: OwnedSemaphorePermit,
@@ -170,7 +170,7 @@ impl Drop for Part {
     }
 }
 
-/// A body in pieces.
+/// A response body that is sent in chunks and holds its reservation.
 struct Pieces {
     rest: Bytes,
     _part: Part,
@@ -199,7 +199,7 @@ impl http_body::Body for Pieces {
 }
 
 impl Admitted {
-    /// Gives back what the body did not need.
+    /// Shrinks the reservation to the actual body length.
     pub fn shrink(&mut self, length: usize) {
         self.bytes.shrink(length);
     }
@@ -229,13 +229,13 @@ mod tests {
         assert_eq!(
             status(admit(of_length("99999999999999999999"))),
             Ok(()),
-            "no length that counts: hyper judges it"
+            "an unparsable length is left to hyper"
         );
         let mut first = admit(HeaderMap::new()).unwrap();
         assert_eq!(
             status(admit(of_length("5"))),
             Err(429),
-            "without a length the most is set aside"
+            "without a length the limit is reserved"
         );
         first.shrink(1);
         let second = admit(of_length("5")).unwrap();
@@ -267,7 +267,7 @@ mod tests {
             admission.admit(held, &of_length(length), 8 << 20, "body", "max-value-bytes")
         };
         let (one, other) = (Held::default(), Held::default());
-        // Whatever its size, one is taken; then its part is full.
+        // One request of any size is admitted, and fills the connection's share.
         let large = admit(&one, "4194304").unwrap();
         let refusal = admit(&one, "1").unwrap_err();
         assert_eq!(refusal.problem.status, 429);
@@ -289,7 +289,7 @@ mod tests {
         );
         drop((large, second, third));
         assert!(admit(&one, "1048576").is_ok() && admit(&other, "1048576").is_ok());
-        // Answers that nobody reads keep nobody from writing.
+        // Unread responses do not block requests.
         let answers: Vec<_> = (0..8)
             .map(|_| {
                 admission

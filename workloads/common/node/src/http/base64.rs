@@ -1,11 +1,11 @@
-//! Bytes in JSON documents and in headers.
+//! Base64 for binary data in JSON documents and headers.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The bytes of a text in base64, if it is one.
+/// Decodes base64. Returns `None` if the text is invalid.
 pub fn decode(text: &str) -> Option<Bytes> {
     STANDARD.decode(text).ok().map(Bytes::from)
 }

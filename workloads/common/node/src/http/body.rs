@@ -1,4 +1,4 @@
-//! Bodies of requests: read in time and within a limit; of what is wrong with JSON the place is named.
+//! Reads request bodies with a timeout and a size limit. JSON errors name the offending field.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::problem::{Refusal, bad_request, slow_body, too_large};
 /// The field that stands for the whole body.
 const BODY: &str = "body";
 
-/// Reads a body of at most `limit` bytes, in time.
+/// Reads a body of at most `limit` bytes within `timeout`.
 pub async fn read(
     body: Body,
     patience: Duration,
@@ -39,8 +39,8 @@ fn is_too_long(error: &axum::Error) -> bool {
         .is_some_and(|source| source.is::<http_body_util::LengthLimitError>())
 }
 
-/// Reads a request's body, a JSON object that says that it is one: a page in somebody's browser can send a body here, but not
-/// under this type.
+/// Reads a JSON object from a request. It requires `application/json`, which a web page cannot send cross-origin without a
+/// CORS preflight.
 pub async fn json<T: DeserializeOwned>(
     request: Request,
     patience: Duration,
@@ -57,7 +57,7 @@ pub async fn json<T: DeserializeOwned>(
     object(&bytes)
 }
 
-/// Reads a JSON object; whatever is wrong is named by its place in it.
+/// Parses a JSON object. An error names the path of the offending field.
 pub fn object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Refusal> {
     let mut json = serde_json::Deserializer::from_slice(bytes);
     let Object(value) = serde_path_to_error::deserialize(&mut json).map_err(|error| {
@@ -69,8 +69,8 @@ pub fn object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Refusal> {
     Ok(value)
 }
 
-/// Where it is wrong. Of a field that is missing, or there twice, the path ends at what holds it, and only the words
-/// of serde have its name.
+/// The path of the offending field. For a missing or duplicate field, `path` ends at the parent and only serde's message has
+/// the name.
 fn place(path: &str, said: &str) -> String {
     let name = ["missing field `", "duplicate field `"]
         .iter()
@@ -85,8 +85,7 @@ fn place(path: &str, said: &str) -> String {
     }
 }
 
-/// A structure written as a JSON object. By itself serde takes an array of the fields' values too, in which nothing
-/// says what is what.
+/// A struct that deserializes only from a JSON object. By default serde also accepts an array of field values.
 pub struct Object<T>(pub T);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for Object<T> {

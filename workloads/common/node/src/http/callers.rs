@@ -1,8 +1,8 @@
-//! Who may call: no web page. A browser sends what a page asks it to send, to whatever address it can reach, so a member on
-//! somebody's laptop must tell a page's requests from a person's.
+//! CSRF and DNS rebinding protection. A web page can make the browser send requests to any reachable address, including a
+//! member on a developer's laptop.
 //!
-//! A page of another origin shows by `Sec-Fetch-Site` or `Origin`, which no page can leave out or forge; one whose own
-//! name was made to lead here (DNS rebinding) by `Host`. With TLS a foreign name is no danger: the certificate has not it.
+//! Cross-origin requests are recognized by `Sec-Fetch-Site` or `Origin`, which a page cannot omit or forge. DNS rebinding is
+//! recognized by `Host`. With TLS any host is safe, because the certificate does not cover the attacker's name.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -20,17 +20,17 @@ use crate::patterns::Patterns;
 /// What a browser says of where a request comes from (W3C Fetch Metadata).
 const SEC_FETCH_SITE: &str = "sec-fetch-site";
 
-/// Whose requests a listener serves.
+/// The hosts and origins that a listener accepts.
 #[derive(Clone, Debug, Default)]
 pub struct Callers {
-    /// The names that the listener goes by; all, when there are none.
+    /// The listener's own host names. `None` accepts any host.
     names: Option<BTreeSet<String>>,
     hosts: Patterns,
     origins: Patterns,
 }
 
 impl Callers {
-    /// Those that call a listener of TLS, by whatever name.
+    /// Accepts any `Host`. For TLS listeners.
     pub fn of_any_name(origins: Patterns) -> Self {
         Self {
             names: None,
@@ -39,7 +39,7 @@ impl Callers {
         }
     }
 
-    /// Those that call a listener by an address, as `localhost`, by these names or by the hosts beside.
+    /// Accepts IP addresses, `localhost`, `names` and the `hosts` patterns.
     pub fn of(names: impl IntoIterator<Item = String>, hosts: Patterns, origins: Patterns) -> Self {
         let names = names.into_iter().map(|name| name.to_ascii_lowercase());
         Self {
@@ -49,7 +49,7 @@ impl Callers {
         }
     }
 
-    /// What a request is answered that is none, or not of those who may call.
+    /// The error response for a request that is invalid or not allowed, or `None` to serve it.
     pub fn refuse(&self, request: &Request) -> Option<Response> {
         let authority = match strict::judge(request) {
             Ok(authority) => authority,
@@ -59,7 +59,7 @@ impl Callers {
         judged.err().map(IntoResponse::into_response)
     }
 
-    /// Judges a request to `authority`.
+    /// Checks the host and origin of a request.
     fn judge(
         &self,
         method: &Method,
@@ -68,8 +68,8 @@ impl Callers {
     ) -> Result<(), Refusal> {
         if let Some(authority) = authority.filter(|authority| !self.serves(authority.host())) {
             let detail = format!(
-                "Nobody here is called {}. Use an address, `localhost` or a name of this member, or have the name put \
-                 into allowed-hosts. Nothing was done.",
+                "The host {} is not allowed. Use an IP address, `localhost` or a name of this member, or add the host \
+                 to allowed-hosts. Nothing was done.",
                 authority.host()
             );
             return Err(foreign("foreign-host", "Foreign host", "host", detail));
@@ -77,7 +77,7 @@ impl Callers {
         if method.is_safe() || !self.is_of_another_page(authority, headers) {
             return Ok(());
         }
-        let detail = "A web page of another origin sent this. If it may, have its origin put into allowed-origins. \
+        let detail = "A web page of another origin sent this. To allow it, add its origin to allowed-origins. \
                       Nothing was done.";
         Err(foreign(
             "foreign-origin",
@@ -109,7 +109,7 @@ impl Callers {
         let text = |name: &str| {
             let mut values = headers.get_all(name).iter();
             let value = values.next()?.to_str().unwrap_or_default();
-            // Said twice is said by nobody who can be believed.
+            // A repeated header is not trusted.
             Some(if values.next().is_some() { "" } else { value })
         };
         let origin = text(ORIGIN.as_str());
@@ -117,7 +117,7 @@ impl Callers {
             return false;
         }
         match (text(SEC_FETCH_SITE), origin) {
-            // `none`: a person typed the address.
+            // `none`: the user typed the address.
             (Some(site), _) => !matches!(site, "same-origin" | "none"),
             (None, Some(origin)) => {
                 let of = origin.split_once("://").map(|(_, of)| of);
@@ -125,7 +125,7 @@ impl Callers {
                 !of.zip(own)
                     .is_some_and(|(of, own)| of.eq_ignore_ascii_case(own))
             }
-            // No browser.
+            // Not a browser.
             (None, None) => false,
         }
     }

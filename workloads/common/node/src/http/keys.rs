@@ -1,4 +1,4 @@
-//! Keys in URLs: percent-encoded bytes, any bytes.
+//! Keys in URLs: arbitrary bytes, percent-encoded.
 
 use bytes::Bytes;
 use http::{StatusCode, Uri};
@@ -6,7 +6,7 @@ use http::{StatusCode, Uri};
 use super::parameters::{Parameters, decode};
 use super::problem::{Refusal, bad_request};
 
-/// The key in a path: everything after its beginning, as `/kv/`, a raw `/` included.
+/// The key in a path: everything after `prefix` (such as `/kv/`), including any raw `/`.
 pub fn key(uri: &Uri, beginning: &str, max_bytes: usize) -> Result<Bytes, Refusal> {
     let raw = uri.path().strip_prefix(beginning).unwrap_or_default();
     let key = decode(raw, "key")?;
@@ -14,7 +14,7 @@ pub fn key(uri: &Uri, beginning: &str, max_bytes: usize) -> Result<Bytes, Refusa
     Ok(key)
 }
 
-/// Whether a key may be one; `field` is where it stands.
+/// Checks that a key is neither empty nor too long. `field` names it in the error.
 pub fn check_key(key: &[u8], field: &str, max_bytes: usize) -> Result<(), Refusal> {
     if key.is_empty() {
         return Err(bad_request(

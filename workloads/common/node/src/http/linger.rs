@@ -1,7 +1,7 @@
-//! Answers that come before the request's body has been read: 413, 400, 429.
+//! Lingering close: drains the request body after an early response (400, 413, 429).
 //!
-//! Closing a connection on which the client still sends makes TCP reset it, and a reset can take the answer away
-//! before the client has read it. So the rest of the body is read and thrown away first, within bounds.
+//! Closing a connection while the client is still sending causes a TCP reset, which can discard the response before the client
+//! reads it. So the rest of the body is read and discarded first, up to a limit.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,11 +17,11 @@ use http::header::EXPECT;
 use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::BodyExt;
 
-/// Whoever sends more than this, or more slowly, is cut off.
+/// Draining stops after this many bytes, or after `DRAIN_TIMEOUT`.
 const MOST_BYTES: usize = 16 << 20;
 const LONGEST: Duration = Duration::from_secs(2);
 
-/// Reads what was sent with a request that is refused unread.
+/// Drains the body of a request that is rejected before it reaches a handler.
 pub async fn pass_over(request: Request) {
     if !request.headers().contains_key(EXPECT) {
         let _ = tokio::time::timeout(LONGEST, discard(request.into_body())).await;
@@ -30,7 +30,7 @@ pub async fn pass_over(request: Request) {
 
 /// Middleware: reads what the handler left of the body.
 pub async fn linger(request: Request, next: Next) -> Response {
-    // Who waits to be told to send has sent nothing yet, and reading would tell it to.
+    // A client that sent `Expect` has sent no body yet, and reading would trigger `100 Continue`.
     if request.body().is_end_stream() || request.headers().contains_key(EXPECT) {
         return next.run(request).await;
     }
@@ -38,7 +38,7 @@ pub async fn linger(request: Request, next: Next) -> Response {
     let mut rest = Shared(Arc::new(Mutex::new(body)));
     let lent = Body::new(Shared(Arc::clone(&rest.0)));
     let response = next.run(Request::from_parts(head, lent)).await;
-    // A handler that still has the body reads on while it answers, as gRPC's reflection does.
+    // A handler that still holds the body is streaming in both directions, as gRPC reflection does.
     if Arc::strong_count(&rest.0) == 1 && !rest.is_end_stream() {
         let _ = tokio::time::timeout(LONGEST, discard(&mut rest)).await;
     }
@@ -56,7 +56,7 @@ async fn discard(mut body: impl http_body::Body<Data = Bytes> + Unpin) {
     }
 }
 
-/// A body that the handler reads from, and that outlives the handler's interest in it.
+/// A body shared with the handler, so that the rest can be drained after the handler drops it.
 struct Shared(Arc<Mutex<Body>>);
 
 impl Shared {

@@ -1,4 +1,4 @@
-//! What HTTP listeners count.
+//! Request metrics of HTTP listeners.
 
 use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, Opts, Registry};
 
@@ -10,17 +10,17 @@ pub struct HttpMetrics {
 }
 
 impl HttpMetrics {
-    /// Registers them.
+    /// Creates and registers the metrics.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let requests = IntCounterVec::new(
-            Opts::new("quorate_http_requests_total", "HTTP requests answered"),
+            Opts::new("quorate_http_requests_total", "HTTP requests served"),
             &["listener", "method", "route", "status"],
         )?;
         let buckets = prometheus::exponential_buckets(0.000_25, 2.0, 16)?;
         let seconds = HistogramVec::new(
             HistogramOpts::new(
                 "quorate_http_request_seconds",
-                "Time from a request's head to its answer's head",
+                "Time from request headers to response headers",
             )
             .buckets(buckets),
             &["listener", "method", "route"],
@@ -30,7 +30,7 @@ impl HttpMetrics {
         Ok(Self { requests, seconds })
     }
 
-    /// Counts one.
+    /// Records one request.
     pub fn observe(
         &self,
         listener: &str,
@@ -51,7 +51,7 @@ impl HttpMetrics {
     }
 }
 
-/// A client may invent methods; a label may not grow with them.
+/// The method label. Unknown methods share one value, to bound cardinality.
 fn known(method: &http::Method) -> &'static str {
     match method.as_str() {
         "GET" => "GET",

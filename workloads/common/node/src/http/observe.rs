@@ -1,4 +1,4 @@
-//! One span and one count for each request.
+//! Traces and counts each HTTP request.
 
 use std::time::Instant;
 
@@ -9,7 +9,7 @@ use tracing::Instrument;
 use super::metrics::HttpMetrics;
 use crate::trace::{self, TraceContext};
 
-/// Where requests are counted.
+/// Records the requests of one listener.
 #[derive(Clone, Debug)]
 pub struct Observed {
     /// The listener's name.
@@ -19,7 +19,7 @@ pub struct Observed {
 }
 
 impl Observed {
-    /// Counts and traces a request that is answered so.
+    /// Runs `handler` in a span and records the request's metrics.
     pub async fn observe<F: Future<Output = Response>>(
         &self,
         request: Request,

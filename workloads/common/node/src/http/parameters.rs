@@ -1,4 +1,4 @@
-//! Parameters in URLs: percent-encoded bytes, any bytes.
+//! Query parameters: arbitrary bytes, percent-encoded.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,7 @@ use super::problem::{Refusal, bad_request};
 pub struct Parameters(BTreeMap<String, Bytes>);
 
 impl Parameters {
-    /// Reads them. One that is not `known`, or that comes twice, is refused: a mistyped name must not silently
-    /// mean the default.
+    /// Parses the query. Unknown and repeated parameters are rejected, so that a typo does not silently select the default.
     pub fn of(uri: &Uri, known: &[&str]) -> Result<Self, Refusal> {
         let mut parameters = BTreeMap::new();
         for pair in uri
@@ -46,12 +45,12 @@ impl Parameters {
         Ok(Self(parameters))
     }
 
-    /// A parameter as it is, decoded.
+    /// The decoded value of a parameter.
     pub fn bytes(&self, name: &str) -> Option<Bytes> {
         self.0.get(name).cloned()
     }
 
-    /// A parameter that is a word.
+    /// The decoded value of a parameter, borrowed.
     pub fn word(&self, name: &str) -> Option<&[u8]> {
         self.0.get(name).map(|value| &value[..])
     }
@@ -67,13 +66,13 @@ impl Parameters {
             None => Ok(None),
             Some(value) => match read(value) {
                 Some(number) => Ok(Some(number)),
-                None => Err(bad_request(name, "It is no number, or too large a one.")),
+                None => Err(bad_request(name, "It is not a number, or it is too large.")),
             },
         }
     }
 }
 
-/// Percent-decodes; a `%` without two hexadecimal digits is refused, since another reader would take it otherwise.
+/// Percent-decodes. A `%` without two hexadecimal digits is rejected, since other parsers may read it differently.
 pub fn decode(raw: &str, field: &str) -> Result<Bytes, Refusal> {
     let hex = |at: usize| raw.as_bytes().get(at).is_some_and(u8::is_ascii_hexdigit);
     let whole = raw

@@ -1,5 +1,5 @@
-//! Problem details (RFC 9457) as an HTTP answer, and those that any API has. The rule behind the numbers: 503 and 429
-//! say that the request has had no effect and will have none; 504 says that nobody knows.
+//! HTTP errors as problem details (RFC 9457), and the errors that all APIs share. 503 and 429 mean that the request had no
+//! effect and will have none. 504 means that the outcome is unknown.
 
 use std::time::Duration;
 
@@ -7,20 +7,20 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use quorate_wire::{PROBLEM_BASE, Problem};
 
-/// Queues empty quickly.
+/// `Retry-After` for a full queue. Queues drain quickly.
 const AFTER_QUEUE: Duration = Duration::from_secs(1);
 
-/// A refusal on its way to the client.
+/// An HTTP error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refusal {
-    /// The body; boxed, since most requests are not refused.
+    /// The body. Boxed to keep `Result`s small.
     pub problem: Box<Problem>,
     /// When to try again.
     pub retry_after: Option<Duration>,
 }
 
 impl Refusal {
-    /// A refusal of the type [`PROBLEM_BASE`]`kind`; `detail` says what happened and what to do next.
+    /// An error of the type [`PROBLEM_BASE`]`kind`. `detail` gives the cause and the next step.
     pub fn new(status: StatusCode, kind: &str, title: &str, detail: impl Into<String>) -> Self {
         let problem = Problem {
             kind: format!("{PROBLEM_BASE}{kind}"),
@@ -66,7 +66,7 @@ impl IntoResponse for Refusal {
             HeaderValue::from_static("application/problem+json"),
         );
         if let Some(after) = self.retry_after {
-            // Whole seconds, rounded up: 0 would be an invitation to hammer.
+            // Whole seconds, rounded up: 0 would cause immediate retries.
             headers.insert(
                 header::RETRY_AFTER,
                 HeaderValue::from(after.as_millis().div_ceil(1000).max(1) as u64),
@@ -113,7 +113,7 @@ pub fn too_large(field: &str, limit_name: &str, limit: usize) -> Refusal {
 
 /// 429: a queue is full.
 pub fn busy(what: &str) -> Refusal {
-    let detail = format!("No more is taken on now: {what}. Nothing was done; try again later.");
+    let detail = format!("The member is overloaded: {what}. Nothing was done; try again later.");
     Refusal::new(StatusCode::TOO_MANY_REQUESTS, "busy", "Busy", detail).retry_after(AFTER_QUEUE)
 }
 
@@ -127,7 +127,7 @@ pub fn internal(detail: impl Into<String>) -> Refusal {
     )
 }
 
-/// 404: no such path; `api` is what there is.
+/// 404: unknown path. `api` lists the valid ones.
 pub fn no_such_path(path: &str, api: &str) -> Refusal {
     let detail = format!("There is nothing at {path}. The API is {api}.");
     Refusal::new(
@@ -138,7 +138,7 @@ pub fn no_such_path(path: &str, api: &str) -> Refusal {
     )
 }
 
-/// 405.
+/// 405: method not allowed.
 pub fn no_such_method(method: &str) -> Refusal {
     let detail = format!("{method} is not possible here.");
     Refusal::new(

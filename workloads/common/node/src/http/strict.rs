@@ -1,5 +1,5 @@
-//! Requests that say something else than they seem: what another reader of the same bytes (a proxy, a library) would take
-//! otherwise is refused before anything is done. As RFC 9110, 9112 and 9113 have it, where hyper and h2 leave it to us.
+//! Strict request validation. Rejects requests that a proxy or library could interpret differently (request smuggling), where
+//! RFC 9110, 9112 and 9113 require it and hyper and h2 do not check.
 
 use http::header::{
     ACCEPT_ENCODING, CONNECTION, CONTENT_ENCODING, CONTENT_RANGE, HOST, TRANSFER_ENCODING,
@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 
 use super::problem::{Refusal, bad_request};
 
-/// A request that is refused, and what its answer's head says beside.
+/// The error for an invalid request, with an optional response header.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Unlawful {
     refusal: Refusal,
@@ -39,10 +39,10 @@ impl IntoResponse for Unlawful {
     }
 }
 
-/// Whose the request is for: the host and port that it names, if it names any (only HTTP/1.0 need not).
+/// Validates a request and returns its authority. Only HTTP/1.0 may omit it.
 ///
 /// # Errors
-/// The request is one that must be refused.
+/// The request must be rejected.
 pub fn judge<B>(request: &Request<B>) -> Result<Option<Authority>, Unlawful> {
     let (uri, headers) = (request.uri(), request.headers());
     check_framing(headers)?;
@@ -51,8 +51,7 @@ pub fn judge<B>(request: &Request<B>) -> Result<Option<Authority>, Unlawful> {
     Ok(authority(uri, headers, request.version())?)
 }
 
-/// RFC 9112, section 6.1: a coding that is not understood must not be stored as if it were none, and `chunked` applied
-/// twice is read in two ways.
+/// RFC 9112, section 6.1: an unknown transfer coding must not be ignored, and `chunked` applied twice is ambiguous.
 fn check_framing(headers: &HeaderMap) -> Result<(), Unlawful> {
     let mut codings = list(headers, &TRANSFER_ENCODING).peekable();
     if codings.peek().is_none() {
@@ -75,7 +74,7 @@ fn check_framing(headers: &HeaderMap) -> Result<(), Unlawful> {
             "A body is chunked once. Say so once.",
         ),
     };
-    // Where such a body ends is a matter of opinion: nothing more is read from the connection.
+    // The end of such a body is ambiguous, so the connection is closed.
     Err(Unlawful {
         refusal,
         header: Some((CONNECTION, "close")),
@@ -102,8 +101,7 @@ fn check_target(method: &Method, uri: &Uri, version: Version) -> Result<(), Refu
     Ok(())
 }
 
-/// A part of a value is not the value, and a coded one is not what a reader would get back: neither its range nor its
-/// coding is kept.
+/// Rejects partial and content-encoded bodies. Neither range nor coding is stored, so a later read would be wrong.
 fn check_representation(method: &Method, headers: &HeaderMap) -> Result<(), Unlawful> {
     // RFC 9110, section 14.4: with any other method it must be ignored.
     if method == Method::PUT && headers.contains_key(CONTENT_RANGE) {
@@ -127,7 +125,7 @@ fn check_representation(method: &Method, headers: &HeaderMap) -> Result<(), Unla
     })
 }
 
-/// RFC 9112, section 3.2, and RFC 9113, section 8.3.1: one host, of the target before the header's.
+/// RFC 9112, section 3.2, and RFC 9113, section 8.3.1: exactly one host, and the target's overrides the header's.
 fn authority(
     uri: &Uri,
     headers: &HeaderMap,
@@ -143,7 +141,7 @@ fn authority(
         return refuse("There is no Host, and HTTP/1.1 demands one.");
     }
     let named = match host.map(named) {
-        Some(None) => return refuse("It is no HOST or HOST:PORT."),
+        Some(None) => return refuse("It is not HOST or HOST:PORT."),
         Some(named) => named,
         None => None,
     };
@@ -154,11 +152,11 @@ fn authority(
         };
     };
     let Some(target) = sound(target.clone()) else {
-        return refuse("The target's authority is no HOST or HOST:PORT.");
+        return refuse("The target's authority is not HOST or HOST:PORT.");
     };
     let differs = |named: &Authority| !named.as_str().eq_ignore_ascii_case(target.as_str());
     if version >= Version::HTTP_2 && named.as_ref().is_some_and(differs) {
-        return refuse("Host is another than :authority.");
+        return refuse("Host differs from :authority.");
     }
     Ok(Some(target))
 }
@@ -167,8 +165,7 @@ fn named(host: &HeaderValue) -> Option<Authority> {
     sound(Authority::try_from(host.as_bytes()).ok()?)
 }
 
-/// The authority, if it is a host with or without a port: a user's name has no place in a request, and without a host
-/// an `http` URI is none (RFC 9110, section 4.2).
+/// Accepts a host with an optional port. Userinfo and an empty host are invalid (RFC 9110, section 4.2).
 fn sound(authority: Authority) -> Option<Authority> {
     let text = authority.as_str();
     let rest = text.strip_prefix(authority.host())?;

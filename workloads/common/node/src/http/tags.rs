@@ -1,4 +1,4 @@
-//! `If-Match` and `If-None-Match` (RFC 9110, section 13): conditions on the entity tag of what is there.
+//! Conditional requests: `If-Match` and `If-None-Match` (RFC 9110, section 13).
 
 use http::header::{HeaderMap, HeaderName, IF_MATCH, IF_NONE_MATCH};
 
@@ -13,7 +13,7 @@ pub struct Tag {
     pub opaque: String,
 }
 
-/// What a header says.
+/// The value of an `If-Match` or `If-None-Match` header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Tags {
     /// `*`
@@ -31,7 +31,7 @@ impl Tags {
             if text.trim() == "*" {
                 stars += 1;
             } else if list(text, &mut tags).is_none() {
-                return Err(refusal(name, "It is no list of entity tags."));
+                return Err(refusal(name, "It is not a list of entity tags."));
             }
         }
         match (stars, tags.is_empty(), headers.contains_key(name)) {
@@ -45,7 +45,7 @@ impl Tags {
         }
     }
 
-    /// Whether one is this tag. Strong comparison: a weak tag is no other's equal.
+    /// Whether `tag` matches by strong comparison, in which a weak tag matches nothing.
     pub fn hold(&self, tag: &str) -> bool {
         match self {
             Self::Any => true,
@@ -53,7 +53,7 @@ impl Tags {
         }
     }
 
-    /// As [`Tags::hold`], by weak comparison: what a proxy compressed has the tag `W/"7"`, and is the same value.
+    /// Like [`Tags::matches`], by weak comparison: a compressing proxy turns `"7"` into `W/"7"` for the same value.
     pub fn hold_weakly(&self, tag: &str) -> bool {
         match self {
             Self::Any => true,
@@ -62,7 +62,7 @@ impl Tags {
     }
 }
 
-/// Says what is wrong with such a header.
+/// The 400 error for an invalid conditional header.
 pub fn refusal(name: &HeaderName, why: &str) -> Refusal {
     let detail = format!("{why} Give `*` or one strong tag, as `\"7\"`.");
     bad_request(name.as_str(), detail)
@@ -75,14 +75,14 @@ pub struct Conditions {
     if_none_match: Option<Tags>,
 }
 
-/// How a read of something that exists is to be answered.
+/// The outcome of a conditional read of an existing value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Judgement {
-    /// With the value.
+    /// Send the value.
     Send,
     /// 304: the client has it.
     NotModified,
-    /// 412.
+    /// 412: `If-Match` does not match.
     Failed,
 }
 
@@ -100,7 +100,7 @@ impl Conditions {
         self.if_match.is_none() && self.if_none_match.is_none()
     }
 
-    /// Judges a read of something that has this tag.
+    /// Evaluates the conditions for a read of a value with this tag.
     pub fn judge(&self, tag: &str) -> Judgement {
         let (wanted, had) = (&self.if_match, &self.if_none_match);
         if wanted.as_ref().is_some_and(|tags| !tags.hold(tag)) {
@@ -112,7 +112,7 @@ impl Conditions {
         }
     }
 
-    /// The header that forbids a write where this tag is, or nothing; none if it may be written.
+    /// Returns the header whose condition fails for a write, if any. `current` is the existing value's tag.
     pub fn forbids(&self, there: Option<&str>) -> Option<HeaderName> {
         let holds = |tags: &Tags| there.is_some_and(|tag| tags.hold(tag));
         let holds_weakly = |tags: &Tags| there.is_some_and(|tag| tags.hold_weakly(tag));
@@ -143,7 +143,7 @@ fn list(text: &str, tags: &mut Vec<Tag>) -> Option<()> {
         });
         let after = after.trim_start();
         rest = match after.strip_prefix(',') {
-            // Empty elements are passed over (section 5.6.1.2).
+            // Empty elements are skipped (section 5.6.1.2).
             Some(next) => next.trim_start_matches([',', ' ', '\t']),
             None if after.is_empty() => after,
             None => return None,

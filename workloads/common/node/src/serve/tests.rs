@@ -80,7 +80,7 @@ async fn who_asks_nothing_loses_the_connection() {
         Router::new().route("/", axum::routing::get(|| async { "hello" })),
     )
     .await;
-    // Silent, amid what might become HTTP/2, and amid a head.
+    // Silence, a partial HTTP/2 preface, and partial headers.
     for begun in ["", "PRI * HT", "GET / HTTP/1.1\r\nhost:"] {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(begun.as_bytes()).await.unwrap();
@@ -93,7 +93,7 @@ async fn who_asks_nothing_loses_the_connection() {
     tokio::time::sleep(FIRST_HEAD + Duration::from_millis(200)).await;
     assert!(
         ask(&mut kept).await.ends_with("hello"),
-        "who has asked may be idle for longer"
+        "after a request the longer timeout applies"
     );
 }
 
@@ -257,7 +257,7 @@ async fn a_request_under_way_is_answered_before_the_end() {
     );
 }
 
-/// One request on a connection of its own, and all that comes back.
+/// Sends one request on a new connection and returns everything received.
 async fn exchange(address: SocketAddr, request: &str) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
     stream.write_all(request.as_bytes()).await.unwrap();
@@ -266,7 +266,7 @@ async fn exchange(address: SocketAddr, request: &str) -> String {
     String::from_utf8(answer).unwrap()
 }
 
-/// Routes that count how often a handler is asked.
+/// Routes that count handler calls.
 fn counted() -> (Router, Arc<AtomicUsize>) {
     let asked = Arc::new(AtomicUsize::new(0));
     let counting = Arc::clone(&asked);
@@ -277,8 +277,8 @@ fn counted() -> (Router, Arc<AtomicUsize>) {
     (Router::new().fallback(handler), asked)
 }
 
-/// What RFC 9110 and 9112 demand of a server on targets, Host, framing and ranges: each row a MUST (or what is refused so
-/// that no MUST is broken), as bytes on the wire.
+/// The rules of RFC 9110 and 9112 on targets, Host, framing and ranges, as raw bytes. Each row is a MUST, or is rejected so
+/// that no MUST is violated.
 #[tokio::test]
 async fn a_request_that_says_something_else_than_it_seems_is_refused() {
     let (routes, asked) = counted();
@@ -300,7 +300,7 @@ async fn a_request_that_says_something_else_than_it_seems_is_refused() {
             400,
         ),
         ("9112 3.2.4", "GET * HTTP/1.1\r\nHost: a\r\n", 400),
-        // RFC 9112, section 3.2: one Host, and a sound one.
+        // RFC 9112, section 3.2: exactly one valid Host.
         ("9112 3.2", "GET / HTTP/1.1\r\n", 400),
         ("9112 3.2", "GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n", 400),
         ("9112 3.2", "GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n", 400),
@@ -368,7 +368,7 @@ async fn a_request_that_says_something_else_than_it_seems_is_refused() {
             "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 99999999999999999999\r\n",
             400,
         ),
-        // RFC 9110, section 14: a part is not the whole; with other methods, and of reads, ranges are ignored.
+        // RFC 9110, section 14: a partial PUT is rejected; otherwise ranges are ignored.
         (
             "9110 14.5",
             "PUT / HTTP/1.1\r\nHost: a\r\nContent-Range: bytes 3-5/6\r\nContent-Length: 0\r\n",
@@ -413,7 +413,7 @@ async fn a_request_that_says_something_else_than_it_seems_is_refused() {
     }
 }
 
-/// Where a body ends is said in two ways, or a coding was refused: the connection is not used again (RFC 9112, 6.1).
+/// After conflicting framing headers or a rejected coding, the connection is not reused (RFC 9112, 6.1).
 #[tokio::test]
 async fn no_request_follows_one_whose_end_is_in_doubt() {
     let (routes, asked) = counted();

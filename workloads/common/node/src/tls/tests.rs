@@ -273,7 +273,7 @@ fn what_will_hurt_later_is_told_and_measured() {
         text.contains("\nquorate_certificate_remaining_seconds 86"),
         "{text}"
     );
-    // What ran out while it served.
+    // A certificate that expired while in use.
     lasting(-3 * 3600);
     let expired = Credentials::read(Pem {
         certificate: &fs::read(dir.path().join(CERTIFICATE)).unwrap(),

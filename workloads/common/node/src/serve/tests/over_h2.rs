@@ -1,4 +1,4 @@
-//! What HTTP/2 has of its own.
+//! Tests of the server that are specific to HTTP/2.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -21,8 +21,7 @@ const SETTINGS: u8 = 4;
 const GOAWAY: u8 = 7;
 const END_STREAM_AND_HEADERS: u8 = 5;
 
-/// Sends a request over HTTP/2 as no client would (RFC 7541, section 6.2.2: literal and not indexed), and reads the kind of
-/// frame that answers it.
+/// Sends raw header fields over HTTP/2 (RFC 7541, section 6.2.2: literal, not indexed). Returns the response's frame type.
 async fn answered_over_h2(address: SocketAddr, fields: &[(&str, &str)]) -> u8 {
     let mut block = Vec::new();
     for (name, value) in fields {
@@ -49,7 +48,7 @@ async fn answered_over_h2(address: SocketAddr, fields: &[(&str, &str)]) -> u8 {
     }
 }
 
-/// What RFC 9113, section 8, calls malformed: refused by a problem, or by the reset of its stream, and nothing done.
+/// Malformed requests (RFC 9113, section 8) get an error or a stream reset, and reach no handler.
 #[tokio::test]
 async fn a_malformed_request_over_http2_is_refused() {
     const PUT: (&str, &str) = (":method", "PUT");
@@ -66,7 +65,7 @@ async fn a_malformed_request_over_http2_is_refused() {
         (&[PUT, HTTP, A, (":path", "kv/a")], false),
         (&[PUT, HTTP, A, (":path", "?a")], false),
         (&[PUT, HTTP, A, (":path", "*")], false),
-        // 8.3.1: who is asked is named, once and without a user.
+        // 8.3.1: exactly one authority, without userinfo.
         (&[PUT, HTTP, KEY], false),
         (&[PUT, HTTP, A, KEY, ("host", "b")], false),
         (&[PUT, HTTP, A, KEY, ("host", "a"), ("host", "a")], false),
@@ -158,7 +157,7 @@ async fn an_answer_that_does_not_flow_costs_its_connection() {
     };
     let routes = Router::new().route("/", axum::routing::get(large));
     let (address, _stop, _server) = start(8, routes).await;
-    // Not a byte is taken; some are, and then no more.
+    // The client accepts no bytes, or only a few.
     for window in [0, 10] {
         let mut sender = client(address, window).await;
         let (status, answer) = status_of(&mut sender).await;
@@ -174,7 +173,7 @@ async fn an_answer_that_does_not_flow_costs_its_connection() {
         assert!(closed.is_ok(), "window {window}: the connection stays");
         drop(answer);
     }
-    // Who reads keeps the connection, idle or not, and finds room again.
+    // A client that reads keeps its connection, even when idle, and the budget is free again.
     let mut sender = client(address, 1 << 16).await;
     for _ in 0..2 {
         let (status, body) = status_of(&mut sender).await;
