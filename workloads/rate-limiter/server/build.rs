@@ -1,4 +1,4 @@
-//! Compiles the files of `proto` without an installed protoc, and keeps what gRPC's own tools are told of them.
+//! Compiles the files in `proto` without an installed protoc, and saves their descriptors for gRPC reflection.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = protox::compile(["rls.proto", "batch.proto"], ["proto"])?;
     let told = PathBuf::from(std::env::var("OUT_DIR")?).join("services.bin");
     std::fs::write(told, files.encode_to_vec())?;
-    // Calls are read by our own code, and nothing here asks another limiter.
+    // The server decodes calls itself, and needs no client.
     let configure = || {
         tonic_prost_build::configure()
             .build_server(false)
@@ -22,7 +22,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     configure()
         .extern_path(ENVOY, "crate::proto")
         .compile_fds(files)?;
-    // What was left out there has an empty file, and gets its own here.
+    // `extern_path` left the Envoy package empty above, so it is generated separately.
     let mut envoy = protox::compile(["rls.proto"], ["proto"])?;
     // Envoy sends header values that are not UTF-8. A `String` would fail the call, and Envoy would then allow the request.
     // Reflection still reports a string, so that grpcurl takes plain text.

@@ -1,4 +1,4 @@
-//! What a decision costs, by the number of rules: 10,000 clients, each with its own path, of whose rules one holds.
+//! Benchmark of decision time by number of rules. Each of 10,000 clients has a path that matches exactly one rule.
 //!
 //! `cargo xtask bench rate-limiter`
 

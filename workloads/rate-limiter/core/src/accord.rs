@@ -1,23 +1,22 @@
-//! A request that counters of several owners hold for. Each sets aside what it needs, and only when all have it is taken: who is
-//! refused by one takes nothing of the others.
+//! Two-phase reservation for a request whose counters have several owners. Every owner first reserves the cost, and consumes
+//! it only when all have reserved. A request that one owner refuses consumes nothing at the others.
 //!
-//! What was set aside and is neither taken nor released, since somebody died or was not heard, is free again after a moment
-//! ([`crate::HOLD`]). What is taken later than that is decided on anew: such a request may be refused early, and never goes on
-//! without all that it needs.
+//! A reservation that is neither committed nor released, after a crash or a lost message, expires after
+//! [`crate::RESERVATION_TTL`]. A later commit is decided again, so a request may be refused early but never exceeds a limit.
 
 use crate::planted::planted;
 use crate::{Claim, Decision, Finding, Purpose};
 
-/// Such a request, on its way to a decision; or any other, of which the first answers are that.
+/// Collects a request's results from the owners. It runs two rounds for [`DecisionMode::Reserve`], and one otherwise.
 #[derive(Clone, Debug)]
 pub struct Accord {
     purpose: Purpose,
-    /// Of each claim; none of those that are to be asked for now.
+    /// The result of each claim in this round. `None` while it is pending.
     findings: Vec<Option<Finding>>,
 }
 
 impl Accord {
-    /// On so many claims. A [`Purpose::Reserve`] becomes a [`Purpose::Commit`] when all is there.
+    /// Starts with all claims pending. [`DecisionMode::Reserve`] becomes [`DecisionMode::Commit`] once all are reserved.
     #[must_use]
     pub fn new(claims: usize, purpose: Purpose) -> Self {
         Self {
@@ -26,26 +25,26 @@ impl Accord {
         }
     }
 
-    /// What whoever decides on a claim is asked now.
+    /// The mode of the current round.
     #[must_use]
     pub fn purpose(&self) -> Purpose {
         self.purpose
     }
 
-    /// Whether a claim is to be asked for, by its place.
+    /// Whether the claim at `index` still needs a result.
     #[must_use]
     pub fn is_open(&self, place: usize) -> bool {
         self.findings.get(place).is_some_and(Option::is_none)
     }
 
-    /// What was said of some claims.
+    /// Records the results of the claims at `indexes`.
     pub fn found(&mut self, places: &[usize], findings: impl IntoIterator<Item = Finding>) {
         for (place, finding) in places.iter().zip(findings) {
             self.findings[*place] = Some(finding);
         }
     }
 
-    /// The decision, when there is one; else some claims are open, perhaps all of them once more.
+    /// The final decision, or `None` while claims are pending. Starting the commit round makes all of them pending again.
     pub fn decision(&mut self, claims: &[Claim]) -> Option<Decision> {
         let findings = self.findings.iter().copied();
         let findings = findings.collect::<Option<Vec<_>>>()?;
@@ -65,7 +64,7 @@ impl Accord {
         })
     }
 
-    /// The number of a request that was refused: all who were asked are told to release what they set aside for it.
+    /// The reservation number of a refused request. The caller must release it at every owner.
     #[must_use]
     pub fn released(&self, decision: &Decision) -> Option<u64> {
         match self.purpose {
@@ -116,7 +115,7 @@ mod tests {
                 owners.iter_mut().for_each(|it| it.release(request, NOW));
                 return false;
             }
-            assert_eq!(left(&mut owners[0], &claims[0], NOW), 4, "it is set aside");
+            assert_eq!(left(&mut owners[0], &claims[0], NOW), 4, "it is reserved");
             ask(&mut owners, &mut accord, &claims, NOW);
             let decision = accord.decision(&claims).unwrap();
             assert_eq!(accord.released(&decision), None);

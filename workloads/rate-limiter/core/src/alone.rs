@@ -1,22 +1,22 @@
-//! What is said of counters whose owner cannot be asked: by this member's share of the limit, unless the rule says otherwise.
+//! Local fallback: decides claims whose owner is unreachable, according to the rule's `onPartition`.
 
 use crate::{Claim, Decision, Finding, Micros, OnPartition, Source};
 
-/// Nobody knows when an owner is back.
+/// The retry time reported for `Deny`. It is a guess: the owner may return at any time.
 const UNTIL_BACK: Micros = 1_000_000;
 
-/// Decides on claims as one of so many members; `decide` has this member's own counters.
+/// Decides claims against this member's `1 / members` share of each limit. `decide` runs on the local counters.
 pub fn decide_alone(
     claims: &[Claim],
     members: u32,
     decide: impl FnOnce(&[Claim]) -> Decision,
 ) -> Vec<Finding> {
     let shares = claims.iter().map(|claim| Claim {
-        // Another counter than the owner's, which this member may be one day.
+        // A different key from the real counter, which this member may own later.
         key: !claim.key ^ u128::from(members),
         root: 0,
         quota: claim.quota.shared_by(members),
-        // All shares are taken or none: each must refuse exactly where its rule does.
+        // Shares are consumed all or nothing, so each must refuse exactly when its rule would.
         is_shadow: claim.is_shadow || claim.on_partition == OnPartition::Allow,
         reserved: match claim.on_partition {
             OnPartition::Deny => u32::MAX,

@@ -1,9 +1,9 @@
-//! Counters on disk, so that a restart of all members forgets no more than the last seconds.
+//! Checkpoint file of counters, so that a restart of all members loses only the last few seconds of usage.
 //!
 //! ```text
 //! 0   magic and format
-//! 12  pieces, of each: SipHash of what follows the length (8 bytes), length of the counters (4 bytes),
-//!     when they were so (8 bytes), counters as `Counters::copy` writes them
+//! 12  chunks, each: SipHash of what follows the length (8 bytes), length of the counters (4 bytes),
+//!     snapshot time (8 bytes), counters as `Counters::snapshot` writes them
 //! ```
 
 use std::hash::Hasher;
@@ -20,7 +20,7 @@ const FILE: &str = "counters";
 const NEXT: &str = "counters.tmp";
 const HEAD: [u8; 12] = *b"QUORATEC\0\0\0\x01";
 
-/// Where they are kept.
+/// The checkpoint file on a disk.
 #[derive(Clone)]
 pub struct Checkpoint(Disk);
 
@@ -38,16 +38,16 @@ fn damaged(_: Malformed) -> io::Error {
 }
 
 impl Checkpoint {
-    /// On this disk.
+    /// Uses the checkpoint file on `disk`.
     #[must_use]
     pub fn new(disk: Disk) -> Self {
         Self(disk)
     }
 
-    /// Replaces what is there by all pieces that come, each with its time. Blocks.
+    /// Atomically replaces the file with these chunks, each with its snapshot time. Blocks.
     ///
     /// # Errors
-    /// When the disk refuses: what was there before is there still.
+    /// The disk fails. The previous checkpoint stays intact.
     pub fn write(&self, pieces: impl Iterator<Item = (Micros, Vec<u8>)>) -> io::Result<()> {
         let (path, next) = (Path::new(FILE), Path::new(NEXT));
         self.0.remove(next)?;
@@ -70,10 +70,10 @@ impl Checkpoint {
         self.0.sync_dir(Path::new(""))
     }
 
-    /// Hands over each piece that is there, with its time; whether there was one. Blocks.
+    /// Passes each stored chunk and its snapshot time to `take`. Returns whether there was any. Blocks.
     ///
     /// # Errors
-    /// When some of it cannot be read. What came before is good.
+    /// The file is unreadable or corrupt. The chunks passed before the error are valid.
     pub fn read(
         &self,
         mut take: impl FnMut(Micros, &[u8]) -> Result<(), Malformed>,
@@ -155,6 +155,6 @@ mod tests {
             assert!(disk.flip(file, at, 3));
         }
         checkpoint.write([(1, vec![])].into_iter()).unwrap();
-        assert!(!read(&disk).0.unwrap(), "nothing is left of what is over");
+        assert!(!read(&disk).0.unwrap(), "an empty checkpoint removes the file");
     }
 }

@@ -1,15 +1,15 @@
-//! How members write numbers and quotas to each other.
+//! Big-endian encoding of integers, strings and quotas in peer messages.
 
 use std::num::NonZeroU32;
 
 use crate::{Algorithm, Quota, Unit, Window};
 
-/// Not what a member sends.
+/// The bytes are not a valid peer message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it is no message between members of a RateLimiter")]
+#[error("malformed RateLimiter peer message")]
 pub struct Malformed;
 
-/// In the order of their numbers.
+/// In wire order.
 pub const ALGORITHMS: [Algorithm; 5] = [
     Algorithm::TokenBucket,
     Algorithm::LeakyBucket,
@@ -17,7 +17,7 @@ pub const ALGORITHMS: [Algorithm; 5] = [
     Algorithm::SlidingWindow,
     Algorithm::SlidingLog,
 ];
-/// The same.
+/// In wire order.
 pub const UNITS: [Unit; 7] = [
     Unit::Second,
     Unit::Minute,
@@ -28,7 +28,7 @@ pub const UNITS: [Unit; 7] = [
     Unit::Year,
 ];
 
-/// Reads from the front.
+/// A cursor that decodes values from the front of a slice.
 pub struct Reader<'b>(pub &'b [u8]);
 
 impl Reader<'_> {
@@ -77,7 +77,7 @@ impl Reader<'_> {
         })
     }
 
-    /// So many of them, and then nothing.
+    /// Reads `count` items, and fails if any bytes remain.
     pub fn all<T>(
         mut self,
         count: usize,
@@ -92,13 +92,13 @@ impl Reader<'_> {
     }
 }
 
-/// The number that [`Reader::one_of`] reads.
+/// The wire number of `one`, as [`Reader::one_of`] reads it.
 pub fn place<T: PartialEq>(all: &[T], one: &T) -> u8 {
     let place = all.iter().position(|other| other == one);
     place.unwrap_or_default() as u8
 }
 
-/// Writes a text. Names of pods are short.
+/// Writes a string with a 16-bit length, which is enough for pod names.
 pub fn put_text(out: &mut Vec<u8>, text: &str) {
     out.extend((text.len() as u16).to_be_bytes());
     out.extend(text.as_bytes());

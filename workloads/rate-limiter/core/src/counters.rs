@@ -1,5 +1,5 @@
-//! The counters, in bounded memory. One that still counts something never makes way for another: its owner would begin a
-//! second budget. So when all are in use, who has none is refused.
+//! The counter table, in bounded memory. A live counter is never evicted, because its client would get a fresh limit. When
+//! the table is full, requests that need a new counter are refused.
 
 mod handover;
 mod holds;
@@ -27,147 +27,147 @@ pub use loans::{LOAN, LOAN_ENDS, Lent};
 
 pub(crate) use loans::MOST_LOANS;
 
-/// So many counters are looked at for one that can be used again, while there is room for more.
+/// Entries probed for an expired one before the table grows.
 const FEW: usize = 2;
-/// The same, when there is none.
+/// Entries probed for an expired one when the table is full.
 const MANY: usize = 64;
-/// So many are tidied at a time.
+/// Entries visited per sweep.
 const TIDIED: usize = 4096;
 
-/// What a request would have of one counter.
+/// One request's demand on one counter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// Of which part of the request, in ascending order.
+    /// The index of the descriptor. A request's claims are sorted by it.
     pub ask: usize,
-    /// By which rule; none where the request brought its own limit.
+    /// The index of the rule. `None` for a limit override.
     pub rule: Option<usize>,
-    /// Which counter: a number that no other has, whoever looks for one.
+    /// The counter's key: a keyed hash, so clients cannot construct collisions.
     pub key: u128,
-    /// Counters of one root have one owner, who decides on them together.
+    /// Selects the owner. Counters with the same shard key have one owner, which decides them atomically.
     pub root: u64,
-    /// What the counter allows.
+    /// The counter's limit.
     pub quota: Quota,
-    /// How many requests it counts for.
+    /// The number of hits.
     pub cost: u32,
-    /// What is done with them.
+    /// Whether the hits are consumed, refunded or charged.
     pub act: Act,
-    /// Whether it only counts, and never refuses.
+    /// Shadow mode: the claim is counted but never refuses the request.
     pub is_shadow: bool,
-    /// How the members that keep the limit together go about it.
+    /// How members share the limit.
     pub sharing: Sharing,
-    /// So many are left to those who cannot be heard.
+    /// Hits held back for members that are unreachable.
     pub reserved: u32,
-    /// What is said while its owner cannot be asked.
+    /// The behaviour while the owner is unreachable.
     pub on_partition: OnPartition,
 }
 
-/// So many requests of one counter.
+/// A number of hits on one counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Amount {
-    /// Which.
+    /// The counter's key.
     pub key: u128,
-    /// By which its owner is found.
+    /// Selects the counter's owner.
     pub root: u64,
-    /// What it allows.
+    /// The counter's limit.
     pub quota: Quota,
-    /// How many.
+    /// The number of hits.
     pub count: u32,
 }
 
-/// How members keep a limit together.
+/// How members share a limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Sharing {
-    /// Each counter has an owner, who decides on every request.
+    /// Each counter has one owner, which decides every request.
     #[default]
     Owner,
-    /// He lends some ahead to members that are asked often, and these decide alone as long as they have any.
+    /// The owner leases quota to busy members, which decide locally until it is spent.
     Lease,
-    /// Each member decides alone, and tells the others afterwards.
+    /// Each member decides locally and reports its usage to the others afterwards.
     Gossip,
 }
 
-/// What is said while the owner of a counter cannot be asked.
+/// The behaviour while a counter's owner is unreachable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub enum OnPartition {
-    /// Each member lets its share of the limit through.
+    /// Local fallback: each member allows its share of the limit.
     #[default]
     Local,
-    /// Nothing goes on.
+    /// Refuses every request.
     Deny,
-    /// Everything does.
+    /// Allows every request.
     Allow,
 }
 
-/// What is done with a counter.
+/// What a claim does to its counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Act {
-    /// Takes; with a cost of 0 it asks whether one might go on, and takes nothing.
+    /// Consumes the hits. A cost of 0 checks whether one hit would be allowed, and consumes nothing.
     #[default]
     Take,
-    /// Gives back what was taken for nothing.
+    /// Returns hits that were consumed earlier (Envoy's negative hits).
     GiveBack,
-    /// Takes unconditionally, even beyond the limit. See [`crate::Overdraft`].
+    /// Consumes unconditionally, even beyond the limit. See [`crate::Overdraft`].
     Charge,
 }
 
-/// What is wanted of a decision.
+/// Whether a decision consumes quota, reserves it or only reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// That it counts.
+    /// Consumes the hits if the request is allowed.
     Decide,
-    /// To see what it would be.
+    /// A dry run: consumes nothing.
     Explain,
-    /// That what it needs is set aside for the request of this number, which others decide on as well.
+    /// Phase one of a two-phase reservation: reserves the hits under this number.
     Reserve(u64),
-    /// That it counts, and takes what was set aside for that one.
+    /// Phase two: consumes the hits reserved under this number.
     Commit(u64),
 }
 
 impl Purpose {
-    /// Whether what is allowed is taken.
+    /// Whether an allowed request consumes quota.
     #[must_use]
     pub fn counts(self) -> bool {
         matches!(self, Self::Decide | Self::Commit(_))
     }
 }
 
-/// What became of a claim.
+/// The result of one claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Whether the counter allows it.
+    /// Whether the counter allows the claim.
     pub fits: bool,
-    /// How many more may go on now, after this request.
+    /// The hits left after this request.
     pub remaining: u32,
-    /// How long until it is as if nothing had ever been taken.
+    /// Time until the full quota is available again.
     pub fresh_in: Micros,
-    /// How long until the counter allows it; never, where it is more than it ever allows.
+    /// Time until the counter allows the claim. `None` if the cost exceeds the counter's capacity.
     pub wait: Option<Micros>,
-    /// How long the request is to wait before it goes on.
+    /// Leaky bucket: how long the caller should delay the request.
     pub delay: Micros,
-    /// Whether it was refused since all counters were in use.
+    /// Whether the claim was refused because the counter table was full.
     pub is_crowded_out: bool,
-    /// What it was decided by.
+    /// The state that the result is based on.
     pub source: Source,
 }
 
-/// What a claim was decided by.
+/// The state that a claim was decided on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Source {
-    /// The one counter that there is.
+    /// The authoritative counter at its owner.
     #[default]
     Counter,
-    /// What the owner lent so long ago.
+    /// A lease of this age.
     Loan(Micros),
-    /// What the others told: all that they let through until then, so long ago.
+    /// Gossip that includes all peers' usage up to this long ago.
     Hearsay(Micros),
-    /// What the rule says for when the others cannot be asked.
+    /// The rule's `onPartition`, because other members are unreachable.
     Alone,
-    /// The same, and a counter of which something was lost that may count for so long.
+    /// The rule's `onPartition` and a counter that may lack lost usage for this much longer.
     Doubt(Micros),
 }
 
 impl Finding {
-    /// Of a claim on which no counter decides.
+    /// A local fallback result that no counter decided.
     #[must_use]
     pub fn without_counter(fits: bool, remaining: u32, wait: Micros) -> Self {
         Self {
@@ -182,54 +182,54 @@ impl Finding {
     }
 }
 
-/// Whether a request may go on.
+/// The verdict on a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Whether all that can refuse allow it. If not, nothing was taken from any.
+    /// Whether every enforcing claim is within its limit. If not, nothing was consumed.
     pub is_allowed: bool,
-    /// What became of each claim, in their order.
+    /// The result of each claim, in order.
     pub findings: Vec<Finding>,
 }
 
-/// A line of a processor's cache.
+/// One counter. It occupies one CPU cache line.
 #[derive(Debug)]
 struct Entry {
     key: u128,
-    /// By which its owner is found; 0, where it is only this member's affair.
+    /// Selects the owner. 0 for a counter that is local to this member.
     root: u64,
-    /// From when on another may have it.
+    /// From this time on the entry may be reused.
     fresh_at: Micros,
     state: State,
 }
 
-/// Which part of the index has a key. One table of the full size would miss the processor's cache for every key, however few there
-/// are; one that grows would make a request wait until a million have moved.
+/// The index partition of a key. One preallocated table would cause a cache miss per lookup even with few keys, and one
+/// growing table would stall a request while a million keys are rehashed.
 fn part(key: u128) -> usize {
     usize::from((key >> u64::BITS) as u8)
 }
 
-/// The counters.
+/// A bounded table of counters.
 #[derive(Debug)]
 pub struct Counters {
     entries: Vec<Entry>,
-    /// By key, their places in `entries`: see [`part`].
+    /// Maps keys to positions in `entries`. See [`index_partition`].
     index: Vec<HashTable<u32>>,
     most: usize,
-    /// The next that is looked at for one that can be used again.
+    /// The next entry to probe for expiry.
     hand: usize,
     room: Room,
     loans: Loans,
     holds: Holds,
-    /// Those that whoever has them next has not heard of.
+    /// Entries that changed since they were last replicated.
     untold: Marks,
     unplaced: Unplaced,
-    /// The latest time that was told.
+    /// The latest time seen. It never goes back.
     now: Micros,
 }
 
 impl Counters {
-    /// At most so many. Logs may remember as many requests together. Their memory is asked for at once, and used when it is
-    /// needed: none is ever moved.
+    /// A table of up to `capacity` counters. All sliding logs together may hold as many entries. The memory is reserved up
+    /// front and touched on demand, so entries never move.
     #[must_use]
     pub fn new(most: usize) -> Self {
         let most = most.min(u32::MAX as usize);
@@ -247,19 +247,19 @@ impl Counters {
         }
     }
 
-    /// How many there are: in use, or not looked at since.
+    /// The number of entries, including expired ones that have not been reused.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there was never a request.
+    /// Whether no counter was ever created.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Decides on all claims of a request at once.
+    /// Decides all claims of a request atomically.
     pub fn decide(&mut self, claims: &[Claim], purpose: Purpose, now: Micros) -> Decision {
         self.go_on(now);
         if let Purpose::Commit(request) = purpose {
@@ -270,7 +270,7 @@ impl Counters {
         let mut slots = Vec::with_capacity(claims.len());
         for claim in claims {
             let slot = self.slot(claim.key, claim.root, &claim.quota);
-            // Within one ask no two claims have one counter.
+            // Claims of one descriptor never share a counter.
             let others = claims.partition_point(|other| other.ask < claim.ask);
             let earlier = claims[..others].iter().zip(&findings).zip(&slots);
             let same = earlier.filter(|((_, finding), other)| **other == slot && finding.fits);
@@ -306,7 +306,7 @@ impl Counters {
         }
     }
 
-    /// Gives back what logs hold that nobody asks for any more: a few at a time, now and then.
+    /// Frees the memory of expired sliding logs, one batch per call. Call it periodically.
     pub fn tidy(&mut self, now: Micros) {
         self.go_on(now);
         for _ in 0..TIDIED.min(self.entries.len()) {
@@ -321,10 +321,10 @@ impl Counters {
         }
     }
 
-    /// Counts what others let through, though it be more than the limit.
+    /// Adds hits that other members allowed, even beyond the limit.
     pub fn count(&mut self, amount: &Amount, now: Micros) {
         self.go_on(now);
-        // Who has no counter here while all are in use is refused here anyway.
+        // If the table is full, this key is refused here anyway.
         if let Some(slot) = self.slot(amount.key, amount.root, &amount.quota) {
             self.take(slot, &amount.quota, amount.count);
         }
@@ -336,7 +336,7 @@ impl Counters {
         self.holds.end(self.now);
     }
 
-    /// So many of a counter are lent or set aside.
+    /// The hits of a counter that are leased or reserved.
     fn withheld(&self, key: u128) -> u32 {
         self.loans.of(key).saturating_add(self.holds.of(key))
     }
@@ -358,7 +358,7 @@ impl Counters {
         }
     }
 
-    /// So many were promised to earlier parts of the request.
+    /// Evaluates a claim without consuming. `promised` hits belong to earlier descriptors of the same request.
     fn look(&mut self, slot: usize, claim: &Claim, promised: u32) -> Finding {
         let (now, others) = (self.now, self.withheld(claim.key));
         let (entry, quota) = (&mut self.entries[slot], &claim.quota);
@@ -374,7 +374,7 @@ impl Counters {
             true => Some(0),
             false => count
                 .wait(quota, now, needed.saturating_add(others))
-                // What others have may be back then.
+                // Leased and reserved hits may be back by then.
                 .or_else(|| Some(count.wait(quota, now, needed)?.max(LOAN_ENDS))),
         };
         Finding {
@@ -388,7 +388,7 @@ impl Counters {
         }
     }
 
-    /// Takes what fits: a shadow's counter tells of those that would have gone on.
+    /// Applies a claim that is within its limit. A shadow counter thus counts only requests that it would have allowed.
     fn settle(&mut self, slot: Option<usize>, claim: &Claim, finding: &mut Finding) {
         let Some(slot) = slot.filter(|_| finding.fits) else {
             return;
@@ -417,9 +417,9 @@ impl Counters {
         found.map(|at| *at as usize)
     }
 
-    /// The counter of a key: its own, or one that it has from now on.
+    /// The entry of a key, created if needed. `None` if the table is full or the key overflowed in a handover.
     fn slot(&mut self, key: u128, root: u64, quota: &Quota) -> Option<usize> {
-        // Whoever is looked at keeps it until the request is decided: a later claim must not get the same.
+        // Pin the entry until the request is decided, so that a later claim cannot reuse it.
         let fresh_at = self.now.saturating_add(1);
         if let Some(at) = self.find(key) {
             self.entries[at].fresh_at = self.entries[at].fresh_at.max(fresh_at);
@@ -437,7 +437,7 @@ impl Counters {
         .ok()
     }
 
-    /// Of a key that has none. It comes back when all are in use.
+    /// Inserts an entry for a new key, or returns it if the table is full.
     fn put(&mut self, entry: Entry) -> Result<usize, Entry> {
         let key = entry.key;
         let at = match self.used_again() {
@@ -457,7 +457,7 @@ impl Counters {
         Ok(at)
     }
 
-    /// A counter that is as new, and no longer in the index.
+    /// Finds an expired entry and removes it from the index.
     fn used_again(&mut self) -> Option<usize> {
         let tries = match self.entries.len() < self.most {
             true => FEW,

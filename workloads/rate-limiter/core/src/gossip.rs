@@ -1,10 +1,11 @@
-//! Each member decides alone, by what it let through itself and what the others told: what it let through since, it tells them.
+//! Gossip sharing: each member decides locally, on its own usage plus what its peers reported, and then reports its own.
 //!
-//! # By how much this can be wrong
-//! A member tells all that the other has not confirmed, each time, with the last that it heard from him. So whoever hears of a
-//! message of his own knows all that was let through until he sent it, and needs nobody's clock for that. While this is older
-//! than [`MAX_LAG`] of any member, the rule's `onPartition` holds: with `Local` a member stops where all that it knows of is its
-//! share of the limit. So more than the limit goes on only by what the others let through within [`MAX_LAG`].
+//! # Overshoot bound
+//! Every message carries all usage that the peer has not acknowledged, and acknowledges the peer's last message. A member that
+//! sees its own message acknowledged therefore knows the peer's usage up to the time it sent that message, without comparing
+//! clocks. While that time is older than [`MAX_LAG`] for any peer, the rule's `onPartition` applies: with `Local`, a member
+//! stops when the usage it knows of reaches its share of the limit. So the limit is exceeded by at most what the peers allowed
+//! within [`MAX_LAG`].
 
 #[cfg(test)]
 mod tests;
@@ -18,60 +19,60 @@ use crate::planted::planted;
 use crate::ring::{Id, Ring};
 use crate::{Act, Amount, Claim, Decision, Finding, Micros, OnPartition, Purpose, Source};
 
-/// How often members tell each other.
+/// How often members gossip.
 pub const INTERVAL: Micros = 100_000;
-/// Whose last known state is older counts as cut off.
+/// A peer whose known state is older than this counts as partitioned.
 pub const MAX_LAG: Micros = 1_000_000;
-/// What was told is kept apart by message for so many of them. Older ones become one: who had some of it counts that twice.
+/// Unacknowledged batches kept separately. Older ones are merged, so a peer that had received some counts those twice.
 const MESSAGES: usize = 64;
-/// Counters in a message, and in what is kept. Of more than these in a tenth of a second the others do not hear.
+/// Counters per message and per batch. Usage of further counters within one interval is not reported.
 const COUNTERS: usize = 50_000;
 
-/// What a member let through, behind the number of the message that told it first.
+/// A member's usage in one interval, with the sequence number of the first message that carried it.
 pub type Told = (u64, Vec<Amount>);
 
-/// What a member tells another. It may be lost, late or come twice.
+/// A gossip message. It may be lost, delayed or duplicated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
-    /// Who tells it.
+    /// The sender.
     pub from: Id,
-    /// Rises with every message to anybody.
+    /// Increases with every gossip round.
     pub number: u64,
-    /// The process that it heard last under the other's name, and the last number of that.
+    /// The recipient's incarnation as the sender knows it, and the last sequence number received from it.
     pub heard: (u64, u64),
-    /// What the other has not confirmed, the oldest first.
+    /// The usage that the recipient has not acknowledged, oldest first.
     pub told: Vec<Told>,
-    /// Whether that is all of it.
+    /// Whether `batches` holds all of it.
     pub is_whole: bool,
 }
 
 #[derive(Debug)]
 struct Other {
     incarnation: u64,
-    /// The last number that came from it.
+    /// The last sequence number received from the peer.
     heard: u64,
-    /// The last of this member's that it confirmed.
+    /// The last of our sequence numbers that the peer acknowledged.
     confirmed: u64,
-    /// All that it let through until then is known; none of whom nothing ever came.
+    /// All of the peer's usage up to this time is known. `None` before the first complete exchange.
     known: Option<Micros>,
 }
 
-/// One member's part of it.
+/// One member's gossip state.
 #[derive(Debug)]
 pub struct Gossip {
     id: Id,
     others: BTreeMap<String, Other>,
-    /// The number of the last message.
+    /// The sequence number of the last round.
     number: u64,
-    /// When the last ones were sent.
+    /// Sequence numbers and send times of recent rounds.
     sent: VecDeque<(u64, Micros)>,
-    /// What was let through since.
+    /// Usage since the last round.
     fresh: HashMap<u128, Amount, FixedState>,
     told: VecDeque<Told>,
 }
 
 impl Gossip {
-    /// Of a process that knows nobody.
+    /// Creates the state of a process without peers.
     #[must_use]
     pub fn new(id: Id) -> Self {
         Self {
@@ -84,7 +85,7 @@ impl Gossip {
         }
     }
 
-    /// These take part from now on. A process that is new is told what is let through from now on.
+    /// Sets the peers from the ring. A new process receives only usage from now on.
     pub fn meet(&mut self, ring: &Ring) {
         self.others
             .retain(|name, other| ring.members.get(name) == Some(&other.incarnation));
@@ -100,7 +101,7 @@ impl Gossip {
         }
     }
 
-    /// This member let so many through.
+    /// Records hits that this member allowed.
     fn took(&mut self, amount: Amount) {
         let has_room = self.fresh.len() < COUNTERS || self.fresh.contains_key(&amount.key);
         if amount.count > 0 && has_room && !self.others.is_empty() {
@@ -110,7 +111,7 @@ impl Gossip {
         }
     }
 
-    /// What the others are told now, each by his name.
+    /// Starts a gossip round. Returns the message for each peer, by name.
     pub fn news(&mut self, now: Micros) -> Vec<(String, News)> {
         self.number += 1;
         self.sent.push_back((self.number, now));
@@ -161,7 +162,7 @@ impl Gossip {
         }
     }
 
-    /// Of more than fit into a message the oldest are forgotten.
+    /// Merges the two oldest batches, and drops counters beyond `MAX_COUNTERS`.
     fn join_oldest(&mut self) {
         let oldest = self.told.pop_front();
         let next = self.told.front_mut();
@@ -177,7 +178,7 @@ impl Gossip {
         *next = joined.into_values().take(COUNTERS).collect();
     }
 
-    /// Takes in what another told: what is to be counted of it.
+    /// Processes a peer's message. Returns the new usage, which the caller adds to its counters.
     pub fn hear(&mut self, news: News) -> Vec<Amount> {
         let other = self.others.get_mut(&news.from.name);
         let Some(other) = other.filter(|it| it.incarnation == news.from.incarnation) else {
@@ -195,7 +196,7 @@ impl Gossip {
         new
     }
 
-    /// How old is what is known of the one who was heard least; none where somebody counts as cut off.
+    /// The age of the stalest peer state. `None` if any peer counts as partitioned.
     #[must_use]
     pub fn heard_within(&self, now: Micros) -> Option<Micros> {
         let known = self.others.values().map(|other| other.known);
@@ -203,7 +204,7 @@ impl Gossip {
         (age <= MAX_LAG || planted!(SilenceIsAgreement)).then_some(age)
     }
 
-    /// Decides on claims as one of so many members; `decide` has the counters, to which all was added that the others told.
+    /// Decides claims locally. `decide` runs on the local counters, which include the peers' reported usage.
     pub fn decide(
         &mut self,
         claims: &[Claim],
@@ -222,7 +223,7 @@ impl Gossip {
         let is_taken = decision.is_allowed && purpose.counts();
         let found = seen.iter().zip(claims).zip(decision.findings);
         let found = found.map(|((seen, claim), finding)| {
-            // What is given back the others go on counting: they refuse early, never late.
+            // Refunds are not gossiped. Peers keep counting those hits, so they refuse early, never late.
             if is_taken && finding.fits && claim.act != Act::GiveBack {
                 self.took(Amount {
                     key: claim.key,
@@ -243,7 +244,7 @@ impl Gossip {
         found.collect()
     }
 
-    /// The claim as this member may decide on it now, being one of so many.
+    /// The claim with its `onPartition` applied if a peer is partitioned.
     fn alone(&self, claim: &Claim, members: u32, now: Micros) -> Claim {
         let is_heard = self.heard_within(now).is_some();
         let (most, mut claim) = (claim.quota.most(), claim.clone());

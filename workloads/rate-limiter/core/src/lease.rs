@@ -1,7 +1,7 @@
-//! What a member was lent ahead, and decides on alone. Who has nothing left asks the owner, as if there were no loans.
+//! The holder's side of quota leases. A member decides locally while its lease lasts, and otherwise forwards to the owner.
 //!
-//! A counter of which the owner is asked twice within the time of a loan is worth one: of twice as many requests as there were
-//! since the last. What is not spent goes back when the time is over.
+//! A member requests a lease when it forwards twice for one counter within the lease duration. It asks for twice the hits seen
+//! since its last request. Unspent hits are returned at expiry.
 
 #[cfg(test)]
 mod tests;
@@ -13,53 +13,52 @@ use crate::counters::MOST_LOANS;
 use crate::planted::planted;
 use crate::{Act, Amount, Claim, Finding, LOAN, Lent, Micros, Purpose, Source};
 
-/// What the owner of a counter is told. Lost, late or told twice it costs some requests that might have gone on, and nothing
-/// else.
+/// A message to a counter's owner. Loss, delay or duplication can only cause early refusals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Plea {
-    /// May I have so many ahead?
+    /// Requests a lease.
     Borrow {
-        /// No other loan has it.
+        /// The lease's unique number.
         number: u64,
-        /// How many.
+        /// The counter and the hits wanted.
         wanted: Amount,
     },
-    /// So many of these were spent; the others are yours again.
+    /// Returns the unspent part of a lease.
     Return {
-        /// The loan's.
+        /// The lease's number.
         number: u64,
-        /// Whose counter it is.
+        /// Selects the owner.
         root: u64,
-        /// How many.
+        /// The hits that were spent.
         spent: u32,
     },
 }
 
-/// What a member has of one counter.
+/// This member's lease state for one counter.
 #[derive(Debug)]
 struct Purse {
     root: u64,
     number: u64,
-    /// When it asked for the loan: from then on its time runs, whenever the answer comes.
+    /// When the lease was requested. Its duration runs from here, however late the grant arrives.
     asked: Micros,
-    /// None before there is one.
+    /// `None` until a grant arrives.
     lent: Option<Lent>,
     is_awaited: bool,
     spent: u32,
-    /// Requests since then, whoever decided on them.
+    /// Hits since `requested_at`, whether decided here or by the owner.
     used: u32,
 }
 
-/// All that a member has of others' counters.
+/// The leases that a member holds on other members' counters.
 #[derive(Debug)]
 pub struct Purses {
-    /// By keys that nobody can choose.
+    /// By counter key. Clients cannot choose keys, so a fixed hash seed is safe.
     purses: HashMap<u128, Purse, FixedState>,
     last: u64,
 }
 
 impl Purse {
-    /// Without a loan.
+    /// Tracks a counter that has no lease yet.
     fn of(claim: &Claim, now: Micros) -> Self {
         Self {
             root: claim.root,
@@ -110,7 +109,7 @@ impl Purse {
 }
 
 impl Purses {
-    /// Of a process whose numbers begin after this one, which it drew.
+    /// Creates an empty cache. Lease numbers count up from `random_start`.
     #[must_use]
     pub fn new(drawn: u64) -> Self {
         Self {
@@ -119,7 +118,7 @@ impl Purses {
         }
     }
 
-    /// Decides on claims together, if there is enough for all of them.
+    /// Decides claims from leases, all or nothing. Returns `None` unless the leases cover all of them.
     pub fn spend(
         &mut self,
         claims: &[Claim],
@@ -149,7 +148,7 @@ impl Purses {
         }
     }
 
-    /// The owner decides on this one; what else he is to be told.
+    /// Records that a claim went to the owner. Returns the lease requests to send to it.
     pub fn missed(&mut self, claim: &Claim, now: Micros) -> Vec<Plea> {
         let Some(purse) = self.purses.get_mut(&claim.key) else {
             if self.purses.len() < MOST_LOANS {
@@ -158,7 +157,7 @@ impl Purses {
             return Vec::new();
         };
         purse.used = purse.used.saturating_add(claim.cost);
-        // Of what he has not lent yet he may have none to lend.
+        // Do not repeat a pending request: the owner may have nothing to grant.
         if purse.is_awaited && !purse.has_ended(now) {
             return Vec::new();
         }
@@ -182,7 +181,7 @@ impl Purses {
         back.into_iter().chain([borrow]).collect()
     }
 
-    /// A loan that was asked for is there.
+    /// Stores a grant, unless it is unexpected or late.
     pub fn lent(&mut self, number: u64, key: u128, lent: Lent, now: Micros) {
         let purse = self.purses.get_mut(&key);
         let purse = purse.filter(|it| it.is_awaited && it.number == number && !it.has_ended(now));
@@ -191,7 +190,7 @@ impl Purses {
         }
     }
 
-    /// Forgets those whose time is over: what their owners are to be told.
+    /// Drops expired leases. Returns the `Return` messages for their owners.
     pub fn tidy(&mut self, now: Micros) -> Vec<Plea> {
         let mut back = Vec::new();
         self.purses.retain(|_, purse| {

@@ -1,8 +1,8 @@
-//! The rate limiter without I/O: it is given time and descriptors of requests, and says whether they may go on.
+//! The rate limiter's core, without I/O: given the time and a request's descriptors, it decides whether it is over limit.
 //!
-//! [`Rules`] say what a request would take of which counters: a [`Claim`] each. [`Counters`] hold these in bounded memory, and
-//! decide on all claims of a request at once: it takes all that it needs, or nothing. Where several members keep one limit, the
-//! [`ring`] says whose counters these are. By a [`lease`] others decide on them alone, and by [`gossip`] all do.
+//! [`Rules`] map descriptors to one [`Claim`] per matching counter. [`Counters`] keeps the counters in bounded memory and
+//! decides all claims of a request atomically. In a cluster, the [`ring`] assigns each counter an owner. A [`lease`] lets
+//! another member decide locally, and with [`gossip`] every member does.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod accord;
@@ -37,6 +37,6 @@ pub use quota::{Algorithm, Quota};
 pub use rules::{Ask, Condition, Effect, Network, OriginalLimit, RequestClaims, Rule, Rules, Test};
 pub use window::{Unit, Window};
 
-/// Microseconds since the epoch, or of a length of time. Whoever hands them in takes the time of day once and counts on by
-/// himself, so that a clock that is set neither refuses for an hour nor starts a second budget.
+/// Microseconds, as a duration or since the Unix epoch. The caller reads the wall clock once and then advances it monotonically,
+/// so that a clock step neither blocks clients nor resets their limits.
 pub type Micros = u64;

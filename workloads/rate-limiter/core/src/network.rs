@@ -1,10 +1,10 @@
-//! A network for tests, which loses, holds up and doubles what is sent.
+//! A test network that loses, delays and duplicates messages.
 
 use proptest::prelude::*;
 
 use crate::{Act, Algorithm, Claim, Micros, OnPartition, Quota, Sharing, Unit, Window};
 
-/// What becomes of a message.
+/// How one message is delivered.
 #[derive(Clone, Copy, Debug)]
 pub struct Fate {
     delay: Micros,
@@ -12,7 +12,7 @@ pub struct Fate {
     is_twice: bool,
 }
 
-/// What is under way.
+/// The messages in flight.
 #[derive(Debug)]
 pub struct Network<M> {
     fates: Vec<Fate>,
@@ -20,7 +20,7 @@ pub struct Network<M> {
     under_way: Vec<(Micros, usize, M)>,
 }
 
-/// One in which everything can happen.
+/// Deliveries with loss, long delays and duplicates.
 pub fn bad() -> impl Strategy<Value = Vec<Fate>> {
     let delay = prop_oneof![6 => 0_u64..30_000, 2 => 0_u64..2_500_000];
     let fate = (delay, 0..8, 0..8).prop_map(|(delay, lost, twice)| Fate {
@@ -31,7 +31,7 @@ pub fn bad() -> impl Strategy<Value = Vec<Fate>> {
     prop::collection::vec(fate, 1..50)
 }
 
-/// One in which nothing does.
+/// Deliveries with a short fixed delay and no faults.
 pub fn calm() -> Vec<Fate> {
     vec![Fate {
         delay: 5_000,
@@ -41,7 +41,7 @@ pub fn calm() -> Vec<Fate> {
 }
 
 impl<M: Clone> Network<M> {
-    /// What is sent has these fates in turn.
+    /// Applies `deliveries` to messages in rotation.
     pub fn new(fates: Vec<Fate>) -> Self {
         Self {
             fates,
@@ -50,7 +50,7 @@ impl<M: Clone> Network<M> {
         }
     }
 
-    /// To a member, by its number.
+    /// Sends to the member with index `to`.
     pub fn send(&mut self, now: Micros, to: usize, message: M) {
         let fate = self.fates[self.sent % self.fates.len()];
         self.sent += 1;
@@ -63,7 +63,7 @@ impl<M: Clone> Network<M> {
         }
     }
 
-    /// What has come by now.
+    /// Removes and returns the messages that have arrived by `now`.
     pub fn due(&mut self, now: Micros) -> Vec<(usize, M)> {
         let (mut due, later): (Vec<_>, Vec<_>) =
             self.under_way.drain(..).partition(|it| it.0 <= now);
@@ -75,7 +75,7 @@ impl<M: Clone> Network<M> {
     }
 }
 
-/// So many requests, on a counter of this kind.
+/// A test claim of `cost` hits against `limit` per `seconds`.
 pub fn claim(algorithm: Algorithm, limit: u32, seconds: u32, cost: u32) -> Claim {
     let window = Window {
         count: seconds.try_into().unwrap(),

@@ -1,46 +1,46 @@
-//! The bugs that simulators must find here (`quorate_planted`).
+//! Planted bugs that the rate limiter's simulator must find (see `quorate_planted`).
 
 quorate_planted::bugs! {
-    /// A member counts its right to decide from when it heard of the ring, not from when it asked.
+    /// The ownership lease starts when the ring read returns, not when it was sent.
     DecidesFromReceipt,
-    /// Who gets a counter begins at once, whether or not the one before has stopped.
+    /// A new owner decides at once, whether or not the old one has stopped.
     BeginsAtOnce,
-    /// Who gets a counter waits half as long as the one before may decide.
+    /// The takeover delay is only half the ownership lease.
     WaitsTooShort,
-    /// Each counter of a request takes what fits, though another one refuses it (Limitador).
+    /// Counters consume hits although another counter refuses the request (Limitador).
     TakesInPart,
-    /// A rule that shall only count refuses.
+    /// A rule in shadow mode refuses requests.
     ShadowRefuses,
-    /// A counter that still counts makes way for another (Limitador's cache of counters).
+    /// A live counter is evicted (Limitador's counter cache).
     EvictsWhatCounts,
-    /// What is lent is not told to the next owner.
+    /// Leases are not handed over to the next owner.
     LoansStayBehind,
-    /// A loan of which nothing is heard counts as not spent.
+    /// A lease that expires without being returned counts as unspent.
     SilentLoansAreFree,
-    /// A borrower goes on spending when the time of a loan is over.
+    /// A holder keeps spending an expired lease.
     LoansNeverEnd,
-    /// A member that hears nothing goes on as if the others let nothing through (gubernator's `GLOBAL`).
+    /// A partitioned member assumes that its peers allow nothing (gubernator's `GLOBAL`).
     SilenceIsAgreement,
-    /// What was let through is told once, whether or not it was heard.
+    /// Usage is gossiped once, even if it is not acknowledged.
     ToldOnce,
-    /// Who gives a counter away forgets what it counted, and so does everybody.
+    /// The old owner drops its counters without sending them.
     NothingIsHandedOver,
-    /// What an owner told who has a counter next is added each time.
+    /// Replicas of a counter are added up instead of merged.
     CopiesAddUp,
-    /// Nobody is told of what counts for long.
+    /// Long-window counters are not replicated.
     DiesWithItsOwner,
-    /// Who is asked answers, by whatever ring he is taken for the owner.
+    /// An owner serves requests that name another ring version.
     AnswersByAnyRing,
-    /// A request on counters of several owners goes on when all have set aside what it needs, and nobody counts it.
+    /// A two-phase request is allowed after the reserve phase, and never committed.
     GoesOnTooEarly,
-    /// What is set aside for a request others take (Limitador checks first, and updates then).
+    /// Other requests can consume reserved hits (Limitador checks first and updates later).
     SetAsideForNobody,
-    /// What is set aside for a request is so until somebody says that it was refused.
+    /// A reservation lasts until it is explicitly released.
     SetAsideForEver,
-    /// What is handed over to a member that has no counter left begins anew when it has.
+    /// A counter handed to a full table starts from zero once there is room.
     ForgetsWithoutRoom,
-    /// Who takes over with nothing begins with whole limits (nvcf: 14 admitted of 10 after a rollout).
+    /// A new owner that received no state starts with full limits (nvcf: 14 admitted of 10 after a rollout).
     BeginsAnew,
-    /// Who hands over what he took over with nothing says that it is whole.
+    /// A member hands over an in-doubt counter as if it were complete.
     DoubtStaysBehind,
 }

@@ -1,37 +1,37 @@
-//! How much may go on, and how it is counted.
+//! Quotas: a limit, its window and the algorithm that enforces it.
 
 use crate::{Micros, Window};
 
 /// How requests are counted against a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Algorithm {
-    /// What was taken comes back evenly; at once there may be `burst`.
+    /// Token bucket (GCRA): refills at a steady rate, and holds up to `burst`.
     TokenBucket,
-    /// The same, and each request is told how long to wait, so that they go on evenly.
+    /// Like the token bucket, but also returns a delay that spaces requests evenly.
     LeakyBucket,
-    /// As many as the limit in each window of the calendar; around the end of one there may be twice as many.
+    /// Allows the limit in each calendar window. Up to twice the limit can pass around a boundary.
     FixedWindow,
-    /// A window that moves on: of the one before it counts as much as it still covers, as if that had come evenly.
+    /// Sliding window counter: weights the previous window's count by how much of it the sliding window still covers.
     SlidingWindow,
-    /// Never more than the limit in any window, wherever it begins; each request is remembered.
+    /// Sliding log: exact in every window, at the cost of storing each request.
     SlidingLog,
 }
 
 /// A limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Quota {
-    /// How it is counted.
+    /// The algorithm that enforces the limit.
     pub algorithm: Algorithm,
-    /// So many in a window; 0 lets nothing through.
+    /// Hits per window. 0 allows nothing.
     pub limit: u32,
-    /// Of a bucket: so many at once.
+    /// The bucket's size. Other algorithms ignore it.
     pub burst: u32,
-    /// In which time.
+    /// The window.
     pub window: Window,
 }
 
 impl Quota {
-    /// As many as the limit at once.
+    /// A quota whose burst equals its limit.
     pub fn new(algorithm: Algorithm, limit: u32, window: impl Into<Window>) -> Self {
         Self {
             algorithm,
@@ -41,7 +41,7 @@ impl Quota {
         }
     }
 
-    /// How many there may be at once when none was for long.
+    /// The most hits that an unused counter allows at once.
     #[must_use]
     pub fn most(&self) -> u32 {
         match self.algorithm {
@@ -51,7 +51,7 @@ impl Quota {
         }
     }
 
-    /// The part of one of so many members, which do not hear of each other: together they let no more through.
+    /// One member's share, rounded down so that all shares together stay within the limit.
     #[must_use]
     pub fn shared_by(self, members: u32) -> Self {
         let members = members.max(1);

@@ -1,4 +1,4 @@
-//! Lengths of time as people name them.
+//! Rate limit windows: their length and their calendar boundaries.
 
 use std::num::NonZeroU32;
 
@@ -13,7 +13,7 @@ const DAY: Micros = 86_400 * SECOND;
 /// From a Monday to the epoch, which was a Thursday.
 const SINCE_MONDAY: Micros = 3 * DAY;
 
-/// What a window is counted in.
+/// The time unit of a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Unit {
     /// A second.
@@ -24,20 +24,20 @@ pub enum Unit {
     Hour,
     /// 24 hours.
     Day,
-    /// 7 days; the calendar's begins on a Monday.
+    /// 7 days. A calendar week starts on Monday.
     Week,
-    /// 30 days, or the calendar's.
+    /// 30 days, or a calendar month in fixed windows.
     Month,
-    /// 365 days, or the calendar's.
+    /// 365 days, or a calendar year in fixed windows.
     Year,
 }
 
-/// So many units.
+/// A window of `count` units.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Window {
-    /// How many.
+    /// The number of units.
     pub count: NonZeroU32,
-    /// Of what.
+    /// The unit.
     pub unit: Unit,
 }
 
@@ -49,7 +49,7 @@ impl From<Unit> for Window {
 }
 
 impl Window {
-    /// How long it is, wherever it begins.
+    /// The nominal length.
     #[must_use]
     pub fn length(self) -> Micros {
         let unit = match self.unit {
@@ -64,7 +64,7 @@ impl Window {
         unit.saturating_mul(self.count.get().into())
     }
 
-    /// When that window of the calendar ends which holds this moment, in UTC.
+    /// The end of the UTC calendar window that contains `now`.
     #[must_use]
     pub fn end(self, now: Micros) -> Micros {
         let months = match self.unit {
@@ -72,12 +72,12 @@ impl Window {
             Unit::Year => 12,
             _ => return self.equal_end(now),
         };
-        // Beyond the year 9999 there is no calendar.
+        // The calendar ends with the year 9999.
         end_of_months(now, months * i64::from(self.count.get()))
             .unwrap_or_else(|| self.equal_end(now))
     }
 
-    /// Of windows that are all as long, one after the other.
+    /// The end of the current window, for windows of equal length.
     fn equal_end(self, now: Micros) -> Micros {
         let before = match self.unit {
             Unit::Week => SINCE_MONDAY,

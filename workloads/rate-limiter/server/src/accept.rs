@@ -1,4 +1,4 @@
-//! Connections that are not HTTP: so many at a time, and when the member stops they end before it does.
+//! Accept loop for the non-HTTP listeners, with a connection limit and graceful shutdown.
 
 use std::io;
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// After an accept that failed (no file descriptors, say) the next try waits.
+/// The delay after a failed accept, for example when file descriptors are exhausted.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Whoever is silent for so long is asked whether he is still there.
+/// Idle time before TCP keepalive probes start.
 const SILENCE: Duration = Duration::from_secs(15);
 
-/// Serves each connection, until `stop`, and returns when all have ended. It is told whether there is room for one more.
+/// Accepts connections until `stop`, then waits for them to end. `serve` is told whether a connection is within the limit.
 pub async fn accept<F>(
     listener: TcpListener,
     most: usize,
@@ -59,7 +59,7 @@ pub async fn accept<F>(
 fn prepare(stream: &TcpStream) -> io::Result<()> {
     // Replies are small and a client waits for each.
     stream.set_nodelay(true)?;
-    // Who gave his end up while he was cut off could not say so, and would keep his place for ever.
+    // A peer that closed during a partition would otherwise hold its permit forever.
     set_socket_keepalive(stream, true)?;
     Ok(set_tcp_keepidle(stream, SILENCE)?)
 }

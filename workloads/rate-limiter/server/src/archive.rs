@@ -1,4 +1,4 @@
-//! Writes counters of long windows to disk, now and then and at the end.
+//! Checkpoints long-window counters to disk, periodically and at shutdown.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -11,10 +11,10 @@ use tokio::time::timeout;
 
 use crate::ledger::Ledger;
 
-/// How long there is between two times, at most.
+/// The longest time between checkpoints.
 const REST: Duration = Duration::from_secs(10);
 
-/// The counters, and where they go.
+/// Writes the counter store to its checkpoint file, and restores it.
 pub struct Archive {
     file: Checkpoint,
     ledger: Arc<Ledger>,
@@ -22,7 +22,7 @@ pub struct Archive {
     is_due: Notify,
 }
 
-/// Writes them now and then, for ever.
+/// Writes checkpoints forever.
 pub async fn keep(archive: Arc<Archive>) {
     loop {
         let _ = timeout(REST, archive.is_due.notified()).await;
@@ -31,7 +31,7 @@ pub async fn keep(archive: Arc<Archive>) {
 }
 
 impl Archive {
-    /// Of these counters.
+    /// Creates a checkpointer for a store.
     pub fn new(file: Checkpoint, ledger: Arc<Ledger>) -> Self {
         Self {
             file,
@@ -41,12 +41,12 @@ impl Archive {
         }
     }
 
-    /// Some counters went to others: were they read here again, they would count twice.
+    /// Triggers a checkpoint. Call it after a handover: counters restored from a stale checkpoint could count twice.
     pub fn is_due(&self) {
         self.is_due.notify_one();
     }
 
-    /// Writes them now.
+    /// Writes a checkpoint now.
     pub async fn save(self: &Arc<Self>) {
         let this = Arc::clone(self);
         let written = spawn_blocking(move || {
@@ -55,17 +55,17 @@ impl Archive {
         });
         let written = written.await;
         if let Err(error) = written.unwrap_or_else(|error| Err(io::Error::other(error))) {
-            tracing::warn!(%error, "counters of long windows cannot be written to disk: a restart of all members forgets them");
+            tracing::warn!(%error, "cannot checkpoint long-window counters: a restart of all members would lose them");
         }
     }
 
-    /// Takes in what an earlier process wrote; whether that was anything. Blocks.
+    /// Restores the checkpoint of an earlier process. Returns whether there was one. Blocks.
     pub fn read(&self) -> bool {
         let read = self
             .file
             .read(|told, counters| self.ledger.recall(counters, told));
         read.unwrap_or_else(|error| {
-            tracing::warn!(%error, "counters of long windows are lost, and begin anew");
+            tracing::warn!(%error, "cannot restore the checkpoint: the unread long-window counters start from zero");
             true
         })
     }

@@ -16,20 +16,20 @@ use crate::proto;
 use proto::rate_limit_descriptor::{Entry, RateLimitOverride};
 use proto::rate_limit_response::{Code, DescriptorStatus, RateLimit};
 
-/// Where its method is.
+/// The gRPC method's path.
 pub const ROUTE: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
-/// Descriptors of a request, and entries of one: far more than any configuration of Envoy's has.
+/// The limit on descriptors per request and on entries per descriptor. It is far above any real Envoy configuration.
 const MOST: usize = 64;
 
-/// The service.
+/// Implements `ShouldRateLimit`.
 pub struct Envoy {
     limiter: Arc<Limiter>,
-    /// Whether Envoy is to tell clients how much they have left.
+    /// Whether responses include `RateLimit` headers and dynamic metadata.
     has_headers: bool,
 }
 
 impl Envoy {
-    /// In front of this limiter.
+    /// Creates the service for a limiter.
     pub fn new(limiter: Arc<Limiter>, has_headers: bool) -> Self {
         Self {
             limiter,
@@ -37,7 +37,7 @@ impl Envoy {
         }
     }
 
-    /// Whether a request can be answered.
+    /// Validates a request.
     pub fn check(request: &proto::RateLimitRequest) -> Result<(), Status> {
         let descriptors = &request.descriptors;
         let limits = || descriptors.iter().filter_map(|it| it.limit.as_ref());
@@ -65,7 +65,7 @@ impl Envoy {
         }
     }
 
-    /// Answers a request that was checked.
+    /// Decides a request that passed `check`.
     pub async fn answer(&self, request: &proto::RateLimitRequest) -> proto::RateLimitResponse {
         let values = request.descriptors.iter().flat_map(|it| &it.entries);
         let values: Vec<_> = values.map(Entry::text).collect();
@@ -109,7 +109,7 @@ fn ask<'a>(
             count: multiplier(limit)?,
             unit: unit(limit.unit())?,
         };
-        // As the service that Envoy's makers wrote counts them.
+        // envoyproxy/ratelimit also counts overrides in fixed windows.
         Some(Quota::new(
             Algorithm::FixedWindow,
             limit.requests_per_unit,
@@ -132,7 +132,7 @@ fn ask<'a>(
     }
 }
 
-/// A status for each of so many descriptors: what the counter said that refuses it, or that is nearest to.
+/// One status per descriptor, from its counter that is over limit or closest to it.
 fn statuses(judgement: &Judgement, count: usize) -> Vec<DescriptorStatus> {
     let mut tightest: Vec<Option<Said<'_>>> = vec![None; count];
     for (descriptor, said) in judgement.by_descriptor() {

@@ -1,5 +1,4 @@
-//! What gRPC's own tools ask any server: whether it serves, and what. So grpcurl and ghz need no files, and balancers know whom to
-//! leave out.
+//! gRPC routes: the rate limit services, health checking for load balancers, and reflection for tools such as grpcurl and ghz.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,20 +20,20 @@ use crate::batch;
 use crate::envoy::{self, Envoy};
 use crate::unary::{ReadError, Unary, reply};
 
-/// Messages and methods of Envoy's service, and of ours.
+/// The descriptors of Envoy's service and of the batch service.
 const LIMITS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/services.bin"));
-/// Their names; that of the whole server is empty.
+/// The service names for health checks. The empty name stands for the whole server.
 const SERVICES: [&str; 3] = [
     "",
     "envoy.service.ratelimit.v3.RateLimitService",
     "quorate.ratelimiter.v1.RateLimitBatchService",
 ];
-/// Tools ask by a name, and tonic would hold 4 MiB for each call.
+/// Health and reflection requests hold only a name. tonic's default would allow 4 MiB per call.
 const LONGEST_OF_TOOLS: usize = 1024;
-/// How late a change of health is told.
+/// How often readiness is copied to the gRPC health service.
 const LATE: Duration = Duration::from_millis(100);
 
-/// Where limits are asked for, one request at a time or many; larger ones are refused.
+/// The routes of the single and batch rate limit services. Requests above `max_request_bytes` are refused.
 pub fn limits(envoy: Envoy, admission: Arc<Admission>, max_request_bytes: usize) -> Router {
     let unary = Unary {
         admission,
@@ -64,7 +63,7 @@ async fn many(State(shared): State<Arc<(Envoy, Unary)>>, held: Held, body: Body)
     reply(async { batch::answer(envoy, unary.read(&held, body).await?).await }.await)
 }
 
-/// The routes of the tools. Older know reflection by its first version only.
+/// The health and reflection routes. Older tools know only reflection `v1alpha`.
 pub fn routes(health: &HealthReporter) -> anyhow::Result<Router> {
     let told = || {
         Builder::configure()
@@ -90,7 +89,7 @@ pub fn routes(health: &HealthReporter) -> anyhow::Result<Router> {
         ))
 }
 
-/// Tells whether the member can serve, until it stops.
+/// Publishes the member's readiness as gRPC health until shutdown.
 pub async fn tell(mut health: HealthReporter, member: impl Vitals, stop: CancellationToken) {
     let mut told = None;
     while !stop.is_cancelled() {
@@ -113,7 +112,7 @@ pub async fn tell(mut health: HealthReporter, member: impl Vitals, stop: Cancell
         health
             .set_service_status(service, ServingStatus::NotServing)
             .await;
-        // Whoever watches would keep the member from ending.
+        // Ends open `Watch` streams, which would block the shutdown.
         health.clear_service_status(service).await;
     }
 }
@@ -125,7 +124,7 @@ mod tests {
 
     use super::*;
 
-    /// What comes back for one message, whose length is one byte.
+    /// Sends one message of less than 256 bytes and returns the response body.
     async fn ask(health: &HealthReporter, path: &str, message: &[u8]) -> Vec<u8> {
         let body = [&[0, 0, 0, 0, message.len() as u8], message].concat();
         let request = ::http::Request::post(path)

@@ -1,25 +1,24 @@
-//! How much a client has left, in headers: `RateLimit` and `RateLimit-Policy` of draft-ietf-httpapi-ratelimit-headers. Both are
-//! lists (RFC 9651), with a member for each rule that can refuse. Older clients know three headers of one number each instead,
-//! which tell of the rule that is nearest to refusing.
+//! Rate limit response headers. `RateLimit` and `RateLimit-Policy` follow draft-ietf-httpapi-ratelimit-headers: each is a list
+//! (RFC 9651) with one member per enforcing rule. The legacy `X-RateLimit-*` headers describe only the rule closest to its limit.
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use crate::judgement::{Judgement, Said};
 
-/// The name of the header that says how much is left.
+/// The header with the remaining quota.
 pub const LEFT: &str = "ratelimit";
-/// The name of the header that says what the limits are.
+/// The header with the limits.
 pub const POLICY: &str = "ratelimit-policy";
 
-/// What older clients ask for: so many in a window, how many are left, and in how many seconds all are there again.
+/// The legacy headers: limit, remaining hits, and seconds until reset.
 pub const TRIPLET: [&str; 3] = [
     "x-ratelimit-limit",
     "x-ratelimit-remaining",
     "x-ratelimit-reset",
 ];
 
-/// The values of [`TRIPLET`]; none where no rule holds.
+/// The values of [`LEGACY_HEADERS`]. `None` if no enforcing rule matched.
 pub fn triplet(judgement: &Judgement) -> Option<[u64; 3]> {
     let said = judgement.said().filter(|said| !said.claim.is_shadow);
     let tightest = said.min_by_key(Said::tightness)?;
@@ -31,17 +30,17 @@ pub fn triplet(judgement: &Judgement) -> Option<[u64; 3]> {
     ])
 }
 
-/// The values of the two.
+/// The values of the two standard headers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Headers {
-    /// Of [`LEFT`].
+    /// The value of [`RATE_LIMIT`].
     pub left: String,
-    /// Of [`POLICY`].
+    /// The value of [`POLICY`].
     pub policy: String,
 }
 
 impl Headers {
-    /// None where no rule holds.
+    /// Returns `None` if no enforcing rule matched.
     pub fn of(judgement: &Judgement) -> Option<Self> {
         let mut headers = Self::default();
         for said in judgement.said().filter(|said| !said.claim.is_shadow) {
@@ -64,7 +63,7 @@ impl Headers {
     }
 }
 
-/// Whole seconds, rounded up: who comes back then is not too early.
+/// Whole seconds, rounded up so that a client never retries too early.
 pub fn seconds(time: Duration) -> u64 {
     time.as_secs() + u64::from(time.subsec_nanos() > 0)
 }

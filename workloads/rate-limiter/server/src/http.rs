@@ -1,5 +1,4 @@
-//! The same questions by plain HTTP: `POST /api/v1/check`, many at once by `/api/v1/check:batch`, and `/api/v1/explain`, which
-//! takes nothing.
+//! The JSON API: `POST /api/v1/check`, `/api/v1/check:batch`, and `/api/v1/explain`, which consumes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,16 +22,16 @@ use crate::headers::{Headers, LEFT, POLICY, TRIPLET, triplet};
 use crate::judgement::{Judgement, Said};
 use crate::limiter::{Limiter, TOGETHER};
 
-/// A body that takes longer is given up.
+/// How long a client has to send a request body.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What the handlers share.
 pub struct Api {
-    /// Who decides.
+    /// Decides the requests.
     pub limiter: Arc<Limiter>,
-    /// The member's name: who decided.
+    /// This member's name, for `decidedBy`.
     pub name: String,
-    /// Who is let in.
+    /// Bounds in-flight requests.
     pub admission: Arc<Admission>,
     /// The largest body.
     pub max_request_bytes: usize,
@@ -59,7 +58,7 @@ struct Checks {
 #[serde(rename_all = "camelCase")]
 struct Answer {
     allowed: bool,
-    /// How long to wait before the request goes on.
+    /// Leaky bucket: how long the caller should delay the request.
     #[serde(skip_serializing_if = "is_nothing")]
     delay_ms: u64,
     rules: Vec<RuleAnswer>,
@@ -94,16 +93,16 @@ struct Explanation {
 struct Explained {
     #[serde(flatten)]
     answer: RuleAnswer,
-    /// How members keep this limit together.
+    /// How members share this limit.
     sharing: Sharing,
     /// The member that decided.
     decided_by: String,
-    /// How old its knowledge was: none, of the one whose counter it is.
+    /// The age of the lease or gossip state used. 0 when the owner decided.
     age_ms: u64,
-    /// What it went by when the others could not be asked, or something was lost.
+    /// The fallback that applied because peers were unreachable or usage was lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     on_partition: Option<OnPartition>,
-    /// For how long what was lost may still count.
+    /// How long lost usage may still count.
     #[serde(skip_serializing_if = "is_nothing")]
     in_doubt_ms: u64,
 }
@@ -191,7 +190,7 @@ impl Api {
     }
 }
 
-/// Whether the client wants the older headers too.
+/// Whether the client asked for the `X-RateLimit-*` headers.
 fn wants_triplet(uri: &Uri) -> Result<bool, Refusal> {
     match uri.query() {
         None | Some("") => Ok(false),
@@ -239,7 +238,7 @@ async fn batch(
 ) -> Result<Json<Answers>, Refusal> {
     let asked: Checks = api.read(&held, &headers, body).await?;
     let mut results = Vec::with_capacity(asked.checks.len());
-    // One after the other, each would wait by itself for an owner who does not answer.
+    // Run concurrently, so that the timeouts for an unreachable owner do not add up.
     for checks in asked.checks.chunks(TOGETHER) {
         let judged = checks.iter().map(|it| api.judge(&it.0, Purpose::Decide));
         results.extend(join_all(judged).await.iter().map(answer));
@@ -288,7 +287,7 @@ fn answer(judgement: &Judgement) -> Answer {
     }
 }
 
-/// Rounded up: who comes back then is not too early.
+/// Rounded up, so that a client never retries too early.
 fn milliseconds(time: Duration) -> u64 {
     time.as_micros()
         .div_ceil(1000)
@@ -296,7 +295,7 @@ fn milliseconds(time: Duration) -> u64 {
         .unwrap_or(u64::MAX)
 }
 
-/// 429, with the rule that lasts longest. Where more is asked for than ever goes on at once, waiting does not help.
+/// The 429 error, naming the rule that blocks longest. It has no `Retry-After` if the cost exceeds the rule's capacity.
 fn refusal(judgement: &Judgement) -> Refusal {
     let refusing = judgement.said().filter(Said::refuses);
     let longest = refusing.max_by_key(|said| said.retry_after().unwrap_or(Duration::MAX));

@@ -1,4 +1,4 @@
-//! A decision as the protocols tell it: what each rule said.
+//! A request's verdict with the result of each rule, from which the protocols build their responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,40 +8,40 @@ use quorate_rate_limiter_core::{Claim, Decision, Finding, RequestClaims};
 use crate::rulebook::Page;
 use crate::rules::OWN;
 
-/// Of a request that is refused since all counters are in use nobody knows when one is free.
+/// The retry time reported when the counter table is full. It is a guess.
 const UNTIL_ROOM: Duration = Duration::from_secs(1);
 
-/// A decision, and what it was made of.
+/// A decision, with the rules and claims that it was made from.
 pub struct Judgement {
     page: Arc<Page>,
     request: RequestClaims,
     decision: Decision,
 }
 
-/// What a counter said, and whose it is.
+/// The result of one rule for one counter.
 #[derive(Clone, Copy)]
 pub struct Said<'j> {
-    /// The rule's name, or [`OWN`].
+    /// The rule's name, or [`OVERRIDE_NAME`].
     pub name: &'j str,
-    /// What was asked.
+    /// The claim.
     pub claim: &'j Claim,
-    /// What came of it.
+    /// The claim's result.
     pub finding: &'j Finding,
 }
 
 impl Said<'_> {
-    /// Whether it refuses the request.
+    /// Whether this rule refuses the request. A rule in shadow mode never does.
     pub fn refuses(&self) -> bool {
         !self.finding.fits && !self.claim.is_shadow
     }
 
-    /// The less, the nearer to refusing.
+    /// A sort key: the result closest to refusing sorts first.
     pub fn tightness(&self) -> impl Ord + use<> {
         let (claim, finding) = (self.claim, self.finding);
         (!self.refuses(), claim.is_shadow, finding.remaining)
     }
 
-    /// When to ask again; never, where more is asked for than ever goes on at once.
+    /// Time until a retry can succeed. `None` if the cost exceeds the counter's capacity.
     pub fn retry_after(&self) -> Option<Duration> {
         match self.finding.is_crowded_out {
             true => Some(UNTIL_ROOM),
@@ -51,7 +51,7 @@ impl Said<'_> {
 }
 
 impl Judgement {
-    /// Of these claims by these rules.
+    /// Combines a decision with its rules and claims.
     pub fn new(page: Arc<Page>, request: RequestClaims, decision: Decision) -> Self {
         Self {
             page,
@@ -60,12 +60,12 @@ impl Judgement {
         }
     }
 
-    /// Whether the request may go on.
+    /// Whether the request is allowed.
     pub fn is_allowed(&self) -> bool {
         self.decision.is_allowed
     }
 
-    /// What each counter said, in the order of the asks and of the rules.
+    /// The result for each counter, ordered by descriptor and then by rule.
     pub fn said(&self) -> impl Iterator<Item = Said<'_>> {
         (0..self.request.claims.len()).map(|index| self.said_at(index))
     }
@@ -93,7 +93,7 @@ impl Judgement {
         rule.map_or(OWN, |rule| rule.name.as_str())
     }
 
-    /// How long the request is to wait before it goes on.
+    /// The longest leaky bucket delay among the enforcing rules.
     pub fn delay(&self) -> Duration {
         let enforced = self.said().filter(|said| !said.claim.is_shadow);
         let delays = enforced.map(|said| said.finding.delay);

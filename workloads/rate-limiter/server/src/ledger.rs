@@ -1,4 +1,4 @@
-//! The counters of this member, and its time.
+//! This member's counter table behind a lock, with the clock that drives it.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -7,25 +7,25 @@ use quorate_rate_limiter_core::ring::{Malformed, Ring, Succession};
 use quorate_rate_limiter_core::{Amount, Claim, Counters, Decision, Lent, Micros, Purpose};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Counters that are changed behind one lock.
+/// Bulk operations release the lock after this many counters, or a small multiple.
 const AT_ONCE: usize = 256;
 
-/// Some counters for those who are named, and where the next ones are.
+/// Encoded chunks by recipient, and the index at which to continue.
 pub type Pieces = (Vec<(String, Vec<u8>)>, usize);
 
-/// See the module.
+/// Thread-safe access to [`Counters`].
 pub struct Ledger {
     counters: Mutex<Counters>,
     clock: Clock,
 }
 
-/// The time of day was taken once: a clock that is set changes no limit.
+/// Reads the wall clock once and then advances monotonically, so that clock steps do not affect limits.
 struct Clock {
     origin: Duration,
     epoch: Micros,
 }
 
-/// A clock that nobody sets, and that goes on while the machine sleeps: leases and loans are told by it.
+/// `CLOCK_BOOTTIME`: monotonic, and advancing during suspend, as leases require.
 pub fn uptime() -> Duration {
     let time = clock_gettime(ClockId::Boottime);
     let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
@@ -47,7 +47,7 @@ impl Clock {
 }
 
 impl Ledger {
-    /// One that has counted nothing yet.
+    /// Creates an empty store.
     pub fn new(max_counters: usize) -> Self {
         Self {
             counters: Mutex::new(Counters::new(max_counters)),
@@ -55,57 +55,57 @@ impl Ledger {
         }
     }
 
-    /// The time, as the counters have it.
+    /// The counters' current time.
     pub fn now(&self) -> Micros {
         self.clock.now()
     }
 
-    /// Decides on all claims of a request at once.
+    /// Decides all claims of a request atomically.
     pub fn decide(&self, claims: &[Claim], purpose: Purpose) -> Decision {
         let now = self.clock.now();
         self.counters().decide(claims, purpose, now)
     }
 
-    /// Lends to one of so many members.
+    /// Grants a lease. See [`Counters::grant_lease`].
     pub fn lend(&self, number: u64, wanted: &Amount, members: u32) -> Option<Lent> {
         let now = self.clock.now();
         self.counters().lend(number, wanted, members, now)
     }
 
-    /// A loan is back, of which so many were spent.
+    /// Ends a lease and counts its `spent` hits.
     pub fn returned(&self, number: u64, spent: u32) {
         let now = self.clock.now();
         self.counters().returned(number, spent, now);
     }
 
-    /// What was set aside for this request is free again.
+    /// Releases a request's reservations.
     pub fn release(&self, request: u64) {
         let now = self.clock.now();
         self.counters().release(request, now);
     }
 
-    /// Counts what others let through.
+    /// Adds hits that other members allowed.
     pub fn count(&self, amounts: &[Amount]) {
         let now = self.clock.now();
-        // Not all at once: a request that waits for the lock waits for a few of them.
+        // In batches, so that requests do not wait long for the lock.
         for amounts in amounts.chunks(AT_ONCE) {
             let mut counters = self.counters();
             amounts.iter().for_each(|it| counters.count(it, now));
         }
     }
 
-    /// Ends loans of what goes to others: see [`Counters::close`].
+    /// Ends the leases of outgoing counters. See [`Counters::close_leases`].
     pub fn close(&self, succession: &Succession) {
         let now = self.clock.now();
         self.counters().close(succession, now);
     }
 
-    /// See [`Counters::has_all`].
+    /// See [`Counters::is_complete`].
     pub fn has_all(&self) -> bool {
         self.counters().has_all()
     }
 
-    /// Counters that go to others, from a place on, and the next place; none at the end.
+    /// Hands over one batch of counters, starting at index `from`. Returns `None` at the end of the table.
     pub fn hand_over(&self, from: usize, succession: &Succession) -> Option<Pieces> {
         let (mut counters, now) = (self.counters(), self.clock.now());
         let next = from + 4 * AT_ONCE;
@@ -113,8 +113,7 @@ impl Ledger {
         is_there.then(|| (counters.hand_over(from..next, succession, now), next))
     }
 
-    /// Counters of long windows that changed, or all of them, from a place on, for those who have them next by this ring; and
-    /// the next place.
+    /// Encodes one batch of long-window counters for their successors in `ring`. See [`Counters::replicate`].
     pub fn tell(&self, from: usize, owner: &str, ring: &Ring, is_again: bool) -> Option<Pieces> {
         let (mut counters, now) = (self.counters(), self.clock.now());
         let next = from + 4 * AT_ONCE;
@@ -123,13 +122,13 @@ impl Ledger {
         is_there.then(|| (counters.tell(from..next, heir, is_again, now), next))
     }
 
-    /// Takes in what another member handed over.
+    /// Merges a chunk from another member.
     pub fn take_over(&self, piece: &[u8]) -> Result<(), Malformed> {
         let now = self.clock.now();
         self.counters().take_over(piece, now)
     }
 
-    /// Counters of long windows, a few at a time, and when that was.
+    /// Snapshots the long-window counters in batches, each with its time.
     pub fn copies(&self) -> impl Iterator<Item = (Micros, Vec<u8>)> {
         let places = (0..).step_by(4 * AT_ONCE);
         places.map_while(|from| {
@@ -139,13 +138,13 @@ impl Ledger {
         })
     }
 
-    /// Takes in what was so then.
+    /// Restores a snapshot chunk.
     pub fn recall(&self, piece: &[u8], told: Micros) -> Result<(), Malformed> {
         let now = self.clock.now();
         self.counters().recall(piece, told, now)
     }
 
-    /// Tidies up a little.
+    /// Frees the memory of one batch of expired counters.
     pub fn tidy(&self) {
         let now = self.clock.now();
         self.counters().tidy(now);
@@ -156,7 +155,7 @@ impl Ledger {
         self.counters().len()
     }
 
-    /// Nothing that holds it can panic halfway through a change.
+    /// Ignores poisoning: no holder can panic halfway through a change.
     fn counters(&self) -> MutexGuard<'_, Counters> {
         self.counters.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,7 +1,7 @@
-//! A member of a RateLimiter: three protocols in front of the rules and counters of `quorate-rate-limiter-core`.
+//! The RateLimiter member: Envoy gRPC, HTTP and Redis front ends for `quorate-rate-limiter-core`.
 //!
-//! `limiter` decides; `envoy`, `http` and `redis` only translate. The counters are behind one lock, which is held for
-//! less than a microsecond: a request that touches several of them is decided on as a whole.
+//! `limiter` decides; `envoy`, `http` and `redis` only translate. One lock guards all counters and is held for less than a
+//! microsecond, which makes a request that touches several counters atomic.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod accept;
@@ -45,7 +45,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The highest feature level that this build knows (DESIGN, section 4).
 const FEATURE_LEVEL: u32 = quorate_rate_limiter_core::ring::RULES_V2_LEVEL;
 
-/// Runs a member, as the command line says.
+/// Runs a member with the settings from the command line.
 pub fn start() -> ExitCode {
     let program = Program {
         name: "quorate-rate-limiter",

@@ -1,4 +1,4 @@
-//! Who decides, whatever protocol the question came by.
+//! The protocol-independent entry point for rate limit decisions.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,15 +12,15 @@ use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::rulebook::Rulebook;
 
-/// So many requests of one client are decided on together: their questions to another member leave at once.
+/// Requests of one batch or pipeline that are decided concurrently, so that their forwarded requests share a write.
 pub const TOGETHER: usize = 256;
 
-/// The rules, and whoever has the counters.
+/// Matches descriptors against the rules, and decides locally or through the cluster.
 pub struct Limiter {
     rulebook: Arc<Rulebook>,
     ledger: Arc<Ledger>,
     max_counters: usize,
-    /// None of a member that keeps limits by itself.
+    /// `None` in standalone mode.
     peers: Option<Arc<Peers>>,
     metrics: Metrics,
     allowed: AtomicU64,
@@ -28,7 +28,7 @@ pub struct Limiter {
 }
 
 impl Limiter {
-    /// With nothing decided.
+    /// Creates a limiter.
     pub fn new(
         rulebook: Arc<Rulebook>,
         (ledger, max_counters): (Arc<Ledger>, usize),
@@ -46,7 +46,7 @@ impl Limiter {
         }
     }
 
-    /// Decides on all parts of a request at once.
+    /// Decides all descriptors of a request atomically.
     pub async fn judge(&self, asks: &[Ask<'_>], purpose: Purpose) -> Judgement {
         let page = self.rulebook.page();
         let request = page.rules.claims(asks);
@@ -75,18 +75,18 @@ impl Limiter {
         }
     }
 
-    /// Whose a claim's counter is, of several members that keep one limit.
+    /// The owner of a claim's counter. `None` in standalone mode.
     pub fn owner(&self, claim: &Claim) -> Option<String> {
         self.peers.as_ref()?.owner(claim.root)
     }
 
-    /// Tidies up a little, and tells how many counters there are.
+    /// Sweeps expired counters and updates the counter gauge.
     pub fn tick(&self) {
         self.ledger.tidy();
         self.metrics.counters.set(self.ledger.len() as i64);
     }
 
-    /// As the status document has it.
+    /// The RateLimiter section of the status document.
     pub fn status(&self) -> RateLimiterMemberStatus {
         let page = self.rulebook.page();
         RateLimiterMemberStatus {
@@ -99,7 +99,7 @@ impl Limiter {
         }
     }
 
-    /// Why the member goes by earlier rules than it should.
+    /// Why the latest rules could not be loaded, if so.
     pub fn problem(&self) -> Option<String> {
         self.rulebook.problem()
     }

@@ -1,4 +1,4 @@
-//! A member from start to end.
+//! Member lifecycle: startup, listeners, background tasks and graceful shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,24 +44,24 @@ use crate::settings::{MemberSettings, Mode};
 use crate::vitals::{MemberVitals, Seated};
 use crate::{FEATURE_LEVEL, KIND, VERSION};
 
-/// How often the counters are tidied, which shows that they are not held for ever.
+/// How often counters are swept. Each sweep also proves that their lock is not stuck.
 const TICK: Duration = Duration::from_millis(100);
-/// One that has not been tidied for so long is wedged.
+/// Liveness fails after this long without a sweep.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
-/// What the group's disk and connections take, and those from and to the other members.
+/// File descriptors reserved for the Raft group's storage and connections, and for peer connections.
 const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 192 + MOST_PEERS + MOST_MEMBERS;
 const MOST_MEMBERS: usize = 100;
-/// How many connections the others may have open to this one: each has one, one more while it is replaced, and one for petitions.
+/// Inbound peer connections. Each member may have one, a second while reconnecting, and one for forwarded requests.
 const MOST_PEERS: usize = 3 * MOST_MEMBERS;
-/// How long a change of the group may take.
+/// The timeout of a Raft membership change.
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
-/// When clients are served no more nobody waits for the group's answers, and it only hands its leadership over.
+/// Clients have drained by then, so the group only needs time to transfer leadership.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
-/// Runs the member until it is told to stop.
+/// Runs the member until shutdown.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
-    let stop = on_signal().context("signals cannot be listened to")?;
+    let stop = on_signal().context("cannot install signal handlers")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let password = settings.password_file.as_deref().map(password::read);
     let password = password.transpose()?.map(Password::from);
@@ -170,7 +170,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
             name: "client",
             listener: open(&settings, "client", settings.client_port).await?,
             demand: Demand::Nothing,
-            // Envoy calls a limiter by the name of its cluster, whatever that is.
+            // Envoy sends the name of its upstream cluster as the host, so any host is accepted.
             callers: Callers::default(),
             max_connections,
             routes: guarded(routes(&settings, &limiter), password).merge(grpc::routes(&told)?),
@@ -215,7 +215,7 @@ async fn open(
     listen::bind(name, settings.listen(port), "bind_address", &field).await
 }
 
-/// Starts the group that keeps the ring, and what the operator changes it by.
+/// Starts the Raft group that stores the ring, and the admin listener for the operator.
 async fn govern(
     settings: &MemberSettings,
     ledger: Arc<Ledger>,
@@ -241,7 +241,7 @@ async fn govern(
     Ok((Arc::new(peers), government))
 }
 
-/// Answers the other members to the very end.
+/// Serves peer connections until the process exits.
 async fn answer_peers(
     listener: TcpListener,
     peers: Arc<Peers>,
@@ -262,7 +262,7 @@ async fn answer_peers(
     accept(listener, MOST_PEERS, stop.clone(), serve).await;
 }
 
-/// Waits until clients have their replies, and then ends the group; or until that cannot go on.
+/// Waits for clients to drain and then stops the Raft group. Fails if the group stops first.
 async fn until_either_ends(
     government: Government,
     drained: impl Future<Output = anyhow::Result<()>>,
@@ -276,7 +276,7 @@ async fn until_either_ends(
     tokio::select! {
         ended = &mut ended => {
             ended?;
-            anyhow::bail!("the group ended by itself");
+            anyhow::bail!("the Raft group stopped unexpectedly");
         }
         drained = drained => drained?,
     }
@@ -284,7 +284,7 @@ async fn until_either_ends(
     Ok(ended.await?)
 }
 
-/// What the client listener serves: gRPC beside plain HTTP.
+/// The routes of the client listener: gRPC and the JSON API.
 fn routes(settings: &MemberSettings, limiter: &Arc<Limiter>) -> Router {
     let (limiter, max_request_bytes) = (Arc::clone(limiter), settings.max_request_bytes);
     let envoy = Envoy::new(Arc::clone(&limiter), settings.response_headers);

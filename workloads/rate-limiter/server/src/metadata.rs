@@ -1,4 +1,4 @@
-//! What Envoy has in its logs of a request: its descriptors, as the service that Envoy's makers wrote tells them.
+//! Dynamic metadata for Envoy's access logs and filters: the request's descriptors, in the format of envoyproxy/ratelimit.
 
 use crate::proto::rate_limit_descriptor::RateLimitOverride;
 use crate::proto::value::Kind;
@@ -22,7 +22,7 @@ fn fields(fields: impl IntoIterator<Item = (&'static str, Option<Kind>)>) -> Str
     }
 }
 
-/// All of a request.
+/// The metadata for a request.
 pub fn of(request: &RateLimitRequest) -> Struct {
     let descriptors = request.descriptors.iter();
     let hits = Some(request.hits_addend).filter(|hits| *hits > 0);

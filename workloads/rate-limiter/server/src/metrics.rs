@@ -1,50 +1,50 @@
-//! What a member counts. Objectives are made of `decisions` and `crowded_out`: all, and those that were refused for want of
-//! memory though nobody had too much.
+//! Prometheus metrics. The SLO compares `capacity_rejections`, requests refused only because the counter table was full, with
+//! all `decisions`.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 use quorate_rate_limiter_core::{Claim, Finding, Rule, Source};
 
 use crate::rules::OWN;
 
-/// What became of a claim, as the metrics call it.
+/// The values of the `outcome` label.
 const OUTCOMES: [&str; 4] = ["allowed", "near", "over", "shadow"];
-/// So many parts of a limit are left where it is nearly reached.
+/// The outcome is `near` when less than `1 / NEAR_LIMIT_DIVISOR` of the quota remains.
 const NEAR: u32 = 5;
 
-/// What is counted.
+/// The member's metrics.
 #[derive(Clone)]
 pub struct Metrics {
-    /// Counters that are held.
+    /// The number of entries in the counter table.
     pub counters: IntGauge,
     crowded_out: IntCounter,
     in_doubt: IntCounter,
     decisions: IntCounterVec,
 }
 
-/// What each of some rules said: by its number, and then by outcome. The last are of requests' own limits.
+/// Decision counters by rule index and outcome. The last row is for limit overrides.
 pub struct Tally(Vec<[IntCounter; 4]>);
 
 impl Metrics {
-    /// Registers them.
+    /// Creates and registers the metrics.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let decisions = IntCounterVec::new(
             Opts::new(
                 "quorate_rate_limiter_decisions_total",
-                "Requests that a rule decided on",
+                "Rate limit decisions by rule and outcome",
             ),
             &["rule", "outcome"],
         )?;
         let counters = IntGauge::new(
             "quorate_rate_limiter_counters",
-            "Counters that are held; those that count nothing any more make room",
+            "Counters in memory, including expired ones that can be reused",
         )?;
         let crowded_out = IntCounter::new(
             "quorate_rate_limiter_crowded_out_total",
-            "Requests that were refused since all counters were in use",
+            "Requests refused because the counter table was full",
         )?;
         let in_doubt = IntCounter::new(
             "quorate_rate_limiter_in_doubt_total",
-            "Requests that a rule decided on by its onPartition, since what was counted is lost",
+            "Decisions that used the rule's onPartition because earlier usage may have been lost",
         )?;
         registry.register(Box::new(in_doubt.clone()))?;
         registry.register(Box::new(decisions.clone()))?;
@@ -58,7 +58,7 @@ impl Metrics {
         })
     }
 
-    /// For these rules. One that was there before is counted on.
+    /// The decision counters for a rule set. A rule that keeps its name keeps its series.
     pub fn tally(&self, rules: &[Rule]) -> Tally {
         let names = rules.iter().map(|rule| rule.name.as_str()).chain([OWN]);
         let of_rule =
@@ -66,17 +66,17 @@ impl Metrics {
         Tally(names.map(of_rule).collect())
     }
 
-    /// Tells no more of rules that are gone.
+    /// Removes the series of deleted rules.
     pub fn forget<'r>(&self, names: impl Iterator<Item = &'r str>) {
         for name in names {
             for outcome in OUTCOMES {
-                // Each was made with the others.
+                // Cannot fail: all outcomes of a rule are created together.
                 let _ = self.decisions.remove_label_values(&[name, outcome]);
             }
         }
     }
 
-    /// Counts what one rule said.
+    /// Records one rule's result.
     pub fn count(&self, tally: &Tally, claim: &Claim, finding: &Finding) {
         let outcome = match (finding.fits, claim.is_shadow) {
             (true, _) if finding.remaining < claim.quota.most().div_ceil(NEAR) => 1,

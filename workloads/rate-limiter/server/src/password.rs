@@ -1,5 +1,5 @@
-//! The password, where there is one: `AUTH` for clients of Redis, and a bearer token for the others. Health and reflection tell
-//! nothing of limits, and ask for none.
+//! Optional password authentication for HTTP and gRPC, as a bearer token. Redis clients send the same password with `AUTH`.
+//! Health and reflection reveal nothing about limits, and need no password.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use quorate_node::http::problem::Refusal;
 use quorate_resp::is_password;
 use tonic::Status;
 
-/// What clients must give.
+/// The client password.
 pub type Password = Arc<[u8]>;
 
 const WAY_OUT: &str = "Give the password as `Authorization: Bearer PASSWORD`.";
 
-/// These routes, for those who give it.
+/// Requires the password on these routes, if one is set.
 pub fn guarded(routes: Router, password: Option<Password>) -> Router {
     match password {
         Some(password) => routes.layer(from_fn_with_state(password, guard)),
@@ -55,7 +55,7 @@ mod tests {
 
     use super::*;
 
-    /// The status of HTTP, and that of gRPC.
+    /// Returns the HTTP status and the gRPC status.
     async fn ask(kind: &str, said: Option<&str>) -> (u16, Option<String>) {
         let routes = Router::new().fallback(|| async {});
         let routes = guarded(routes, Some(b"open sesame"[..].into()));

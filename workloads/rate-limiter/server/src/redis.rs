@@ -1,5 +1,5 @@
-//! `CL.THROTTLE key burst count period [quantity]`, as the module redis-cell has it, for clients of Redis. The limit comes with
-//! the request, so that no rule is needed.
+//! The Redis listener, which serves redis-cell's `CL.THROTTLE key burst count period [quantity]`. The command carries its own
+//! limit, so it needs no rule.
 
 pub mod commands;
 
@@ -21,21 +21,21 @@ use crate::password::Password;
 
 use commands::Session;
 
-/// A client that takes nothing of its replies for this long is gone.
+/// A connection is closed if the client reads no replies for this long.
 const STALL: Duration = Duration::from_secs(60);
-/// Words of a request: no command has more than a few.
+/// The limit on arguments per command. No supported command has more than a few.
 const WORDS: usize = 64;
-/// What is read at once, at least.
+/// The minimum free space in the read buffer.
 const PIECE: usize = 4096;
 
-/// What the listener is told once.
+/// The Redis listener's configuration.
 #[derive(Clone)]
 pub struct Redis {
-    /// Who decides.
+    /// Decides the requests.
     pub limiter: Arc<Limiter>,
     /// With certificates clients speak TLS.
     pub tls: Option<Arc<Tls>>,
-    /// What they must say first.
+    /// The password for `AUTH`, if one is required.
     pub password: Option<Password>,
     /// Connections at a time.
     pub max_connections: usize,
@@ -44,7 +44,7 @@ pub struct Redis {
 }
 
 impl Redis {
-    /// Serves from now on, until `stop`, and those who are connected until they have their replies.
+    /// Accepts connections until `stop`, then finishes the pending replies.
     pub async fn serve(self, listener: TcpListener, stop: CancellationToken) {
         let most = self.max_connections;
         let serve = |stream, is_let_in| self.clone().connection(stream, is_let_in, stop.clone());

@@ -1,5 +1,5 @@
-//! The rules that the member goes by now. They change while it runs: all of them at once, and only for later ones. A request is
-//! decided on by those that held when it came.
+//! The active rules, with hot reload. A rule set is replaced atomically, and only by a newer version once it is in sync with
+//! the cluster. Each request uses the snapshot that was current when it arrived.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,34 +14,34 @@ use quorate_wire::rate_limiter::RuleSet;
 use crate::metrics::{Metrics, Tally};
 use crate::rules_record::RulesRecord;
 
-/// See the module.
+/// Holds the current [`RuleSnapshot`] and the rules from the file.
 pub struct Rulebook {
-    /// Members that keep limits together have one.
+    /// The hash key for counter keys. All members of a cluster share it.
     secret: (u64, u64),
     metrics: Metrics,
     page: RwLock<Arc<Page>>,
-    /// What the file says, which the others may not have yet.
+    /// The rules in the file, which the Raft group may not have yet.
     given: Mutex<RuleSet>,
-    /// Whether the page came from the group. Until then it is the file's, which lacks the original limits.
+    /// Whether the snapshot came from the group. Until then it is the file's, which lacks the original limits.
     is_from_group: AtomicBool,
     problem: Mutex<Option<String>>,
 }
 
-/// The rules of one version.
+/// One compiled version of the rules.
 pub struct Page {
-    /// Later ones have a higher one.
+    /// Increases with every change.
     pub version: u64,
-    /// All of them.
+    /// The compiled rules.
     pub rules: Rules,
-    /// Whether members tell each other what they let through.
+    /// Whether any rule uses gossip.
     pub has_gossip: bool,
-    /// What they decided.
+    /// The decision counters of each rule.
     pub tally: Tally,
     /// What it was compiled from.
     record: RulesRecord,
 }
 
-/// Reads the file when the member starts; without one there are no rules.
+/// Reads the rules file at startup. Without a file there are no rules.
 pub fn open(file: Option<&Path>) -> anyhow::Result<RuleSet> {
     let Some(file) = file else {
         return Ok(RuleSet::default());
@@ -54,7 +54,7 @@ pub fn open(file: Option<&Path>) -> anyhow::Result<RuleSet> {
         .with_context(|| format!("rules-file: {} has no rules", file.display()))
 }
 
-/// Heeds what the file says, for ever. Where `is_alone` is false its rules hold when the members have agreed on them.
+/// Reloads the rules file forever. In a cluster, new rules take effect once the Raft group has stored them.
 pub async fn watch(book: Arc<Rulebook>, mut file: LiveFile, is_alone: bool) {
     loop {
         let said = file.next().await;
@@ -66,13 +66,13 @@ pub async fn watch(book: Arc<Rulebook>, mut file: LiveFile, is_alone: bool) {
     }
 }
 
-/// Nothing that holds one can panic halfway through a change.
+/// Ignores poisoning: no holder can panic halfway through a change.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Rulebook {
-    /// Begins with these.
+    /// Creates a store with the initial rules.
     pub fn new(set: RuleSet, secret: (u64, u64), metrics: Metrics) -> Self {
         let page = page(set.clone().into(), secret, &metrics);
         Self {
@@ -85,13 +85,13 @@ impl Rulebook {
         }
     }
 
-    /// Those that hold now.
+    /// The current rules.
     pub fn page(&self) -> Arc<Page> {
         let page = self.page.read().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(&page)
     }
 
-    /// From now on these hold, unless later ones do.
+    /// Standalone mode: activates these rules if they are newer than the current ones.
     pub fn adopt(&self, set: RuleSet) {
         self.complain("");
         let before = self.page();
@@ -111,12 +111,12 @@ impl Rulebook {
         tracing::info!(
             version = next.version,
             rules = next.rules.len(),
-            "other rules hold"
+            "rules updated"
         );
         *self.page.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
     }
 
-    /// The members are to agree on these.
+    /// Cluster mode: stores the file's rules, to be proposed to the Raft group.
     pub fn give(&self, set: RuleSet) {
         self.complain("");
         *lock(&self.given) = set;
@@ -134,7 +134,7 @@ impl Rulebook {
                     self.install(record);
                     self.is_from_group.store(true, Ordering::Relaxed);
                 }
-                Err(error) => self.complain(&format!("those of the other members: {error}")),
+                Err(error) => self.complain(&format!("the cluster's stored rules: {error}")),
             }
         }
         let given = lock(&self.given);
@@ -151,15 +151,15 @@ impl Rulebook {
         (!record.is_v2()).then(|| record.command())
     }
 
-    /// Why the member goes by earlier rules than it should.
+    /// Why the latest rules could not be loaded, if so.
     pub fn problem(&self) -> Option<String> {
         lock(&self.problem).clone()
     }
 
-    /// Of nothing, where all is well.
+    /// Sets the problem and logs it once. An empty `fault` clears it.
     fn complain(&self, fault: &str) {
         let problem = (!fault.is_empty()).then(|| {
-            format!("new rules cannot be read, and the earlier ones go on to hold: {fault}")
+            format!("new rules cannot be read, so the previous ones stay in effect: {fault}")
         });
         let mut known = lock(&self.problem);
         if *known != problem {

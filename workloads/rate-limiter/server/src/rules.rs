@@ -1,14 +1,14 @@
-//! The rules as they are given, and as the core wants them.
+//! Converts rules from the resource's format to the core's types.
 
 use std::num::NonZeroU32;
 
 use quorate_rate_limiter_core as core;
 use quorate_wire::rate_limiter::{Algorithm, Condition, Mode, OnPartition, Rule, Sharing, Unit};
 
-/// What answers and metrics call a limit that the request brought itself; no rule can be called so.
+/// The rule name reported for limit overrides in responses and metrics. It is not a valid name for a rule.
 pub const OWN: &str = "(own)";
 
-/// As the core wants them.
+/// Converts validated rules.
 pub fn compiled(rules: &[Rule]) -> Vec<core::Rule> {
     rules.iter().map(rule).collect()
 }
@@ -73,7 +73,7 @@ fn quota(rule: &Rule) -> core::Quota {
     }
 }
 
-/// Never none, of one that was judged.
+/// Never returns `None` for a validated condition.
 fn condition(condition: &Condition) -> Option<core::Condition> {
     let is = condition.value.clone().map(core::Test::Is);
     let begins = || condition.prefix.clone().map(core::Test::Begins);

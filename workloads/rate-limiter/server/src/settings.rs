@@ -10,7 +10,7 @@ use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::rate_limiter as limits;
 use serde::Serialize;
 
-/// Everything that can be set, from outside in: who the member is, where it listens, whom it limits, its own limits.
+/// The member's settings: identity, listeners, rules, resource limits and logging.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSettings {
@@ -20,88 +20,88 @@ pub struct MemberSettings {
     /// Name of the member, which is its pod's name
     #[arg(long)]
     pub name: String,
-    /// Own IP address: listeners bind to it
+    /// IP address that the listeners bind to
     #[arg(long)]
     pub bind_address: IpAddr,
     /// Port for Envoy (gRPC) and for plain HTTP
     #[arg(long, default_value_t = 8081)]
     pub client_port: u16,
-    /// Port for clients who speak Redis' protocol
+    /// Port for the Redis protocol (CL.THROTTLE)
     #[arg(long, default_value_t = 6379)]
     pub redis_port: u16,
-    /// Port for the group of a cluster
+    /// Port for Raft traffic in cluster mode
     #[arg(long, default_value_t = 7071)]
     pub peer_port: u16,
-    /// Port for changes of that group by the operator
+    /// Port for Raft membership changes by the operator
     #[arg(long, default_value_t = 7072)]
     pub admin_port: u16,
-    /// Port for questions of the other members of a cluster
+    /// Port for forwarded requests, leases and gossip between members
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// DNS name and port at which the other members reach this one's group, as name-0.name-peers.default.svc:7071
+    /// DNS name and port of this member's Raft listener, such as name-0.name-peers.default.svc:7071
     #[arg(long, default_value = "")]
     pub peer_address: String,
-    /// File of lines `IP NAME`, looked at before DNS and read again when it changes
+    /// Hosts file with `IP NAME` lines; checked before DNS and reloaded when it changes
     #[arg(long)]
     pub hosts_file: Option<PathBuf>,
-    /// Folder for what the group of a cluster keeps, and for counters of windows longer than an hour
+    /// Directory for Raft state and for checkpoints of counters with windows longer than an hour
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// Port of /livez, /readyz, /metrics and /status
     #[arg(long, default_value_t = 7073)]
     pub health_port: u16,
-    /// Folder with tls.crt, tls.key and ca.crt: turns TLS on; read again when they change
+    /// Directory with tls.crt, tls.key and ca.crt; enables TLS and is reloaded when the files change
     #[arg(long)]
     pub tls_dir: Option<PathBuf>,
-    /// File with the password that clients must give
+    /// File with the password that clients must send
     #[arg(long)]
     pub password_file: Option<PathBuf>,
 
-    /// Whether the member keeps limits by itself
+    /// Whether the member enforces limits alone or as part of a cluster
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
     pub mode: Mode,
-    /// File that says who is limited, and how: {"version": 1, "rules": [...]}, these as the resource has them; read again when it
-    /// changes, and its rules hold where its version is higher
+    /// Rules file, {"version": 1, "rules": [...]}, with rules as in the resource; reloaded when it changes and applied if
+    /// its version is higher
     #[arg(long)]
     pub rules_file: Option<PathBuf>,
-    /// Whether Envoy is told to add headers to its answers that say how much is left
+    /// Whether Envoy adds RateLimit and RateLimit-Policy headers to its responses
     #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
     pub response_headers: bool,
 
-    /// Counters at a time: one for each rule and combination of values that is in use
+    /// Maximum number of counters; each rule uses one per active combination of values
     #[arg(long, default_value_t = limits::MAX_COUNTERS.default as usize)]
     pub max_counters: usize,
-    /// Connections of clients at a time, of each protocol
+    /// Maximum number of client connections per protocol
     #[arg(long, default_value_t = limits::MAX_CONNECTIONS.default as usize)]
     pub max_connections: usize,
-    /// Largest request
+    /// Maximum size of a request in bytes
     #[arg(long, default_value_t = limits::MAX_REQUEST_BYTES.default as usize)]
     pub max_request_bytes: usize,
-    /// Requests by HTTP under way at a time
+    /// Maximum number of in-flight HTTP requests
     #[arg(long, default_value_t = limits::MAX_PENDING_REQUESTS.default as usize)]
     pub max_pending_requests: usize,
-    /// Bytes of requests by HTTP under way at a time
+    /// Maximum total size of in-flight HTTP requests in bytes
     #[arg(long, default_value_t = limits::MAX_PENDING_BYTES.default as usize)]
     pub max_pending_bytes: usize,
-    /// After SIGTERM, requests under way have so long to end
+    /// Time in milliseconds that in-flight requests get to finish after SIGTERM
     #[arg(long, default_value_t = 10_000)]
     pub drain_timeout_ms: u64,
 
-    /// Look of the log lines
+    /// Log format
     #[arg(long, value_enum, default_value_t = LogFormat::Human)]
     pub log_format: LogFormat,
-    /// What is logged, in the words of tracing's EnvFilter
+    /// Log filter in tracing's EnvFilter syntax, such as info,quorate_group=debug
     #[arg(long, default_value = "info")]
     pub log_filter: LogFilter,
 }
 
-/// Whether a member keeps limits by itself.
+/// Whether a member enforces limits alone or as part of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[value(rename_all = "PascalCase")]
 pub enum Mode {
-    /// It does.
+    /// The member enforces limits alone.
     Standalone,
-    /// It keeps them with others.
+    /// Members share limits.
     Cluster,
 }
 
@@ -111,7 +111,7 @@ impl MemberSettings {
         SocketAddr::new(self.bind_address, port)
     }
 
-    /// Requests under way have so long to end.
+    /// How long in-flight requests get to finish at shutdown.
     pub fn drain_timeout(&self) -> Duration {
         Duration::from_millis(self.drain_timeout_ms)
     }
@@ -140,7 +140,7 @@ impl Settings for MemberSettings {
         check_limits(self, &limits::LIMITS, &[], faults);
     }
 
-    /// The group's part of it is done beside.
+    /// Requests never read the disk; only the Raft group's background tasks do.
     fn reads_disk(&self) -> bool {
         false
     }

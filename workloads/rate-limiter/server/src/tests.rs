@@ -1,4 +1,4 @@
-//! The three protocols, each over what its listener serves.
+//! Tests of the HTTP, Envoy and Redis front ends, without sockets.
 
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ async fn a_check_by_http_says_what_is_left() {
         headers["ratelimit"],
         r#""tenant";r=2;t=1200, "user";r=1;t=1800"#
     );
-    // The trial is over its limit, and the request goes on all the same.
+    // The shadow rule is over limit, and the request is still allowed.
     let (status, _, body) = post(&limiter, "/api/v1/check", check.clone()).await;
     assert_eq!((status, &body["rules"][2]["allowed"]), (200, &json!(false)));
     let (status, headers, body) = post(&limiter, "/api/v1/check", check.clone()).await;
@@ -103,7 +103,7 @@ async fn a_check_by_http_says_what_is_left() {
     let (status, _, body) = post(&limiter, "/api/v1/explain", check).await;
     let told = (&body["rules"][0]["decidedBy"], &body["rules"][0]["sharing"]);
     assert_eq!((status, told), (200, (&json!("a-0"), &json!("Owner"))));
-    // What was refused took nothing of the tenant's.
+    // The refused request consumed none of the tenant's quota.
     assert_eq!(body["rules"][0]["remaining"], 1, "{body}");
 }
 
@@ -157,7 +157,7 @@ async fn rules_change_while_requests_come_and_those_that_stay_count_on() {
     let next = r#"[{"name": "tenant", "by": ["tenant"], "limit": 3, "unit": "Hour"}, {"name": "user", "by": ["user"], "limit": 2, "unit": "Hour"}]"#;
     rulebook.adopt(rules(2, next));
     assert_eq!(names().await.1, [r#""tenant" 1"#, r#""user" 1"#]);
-    // Those of a member that is late.
+    // An older version is ignored.
     rulebook.adopt(rules(1, "[]"));
     assert_eq!(names().await.1, [r#""tenant" 0"#, r#""user" 0"#]);
     assert_eq!(names().await.0, 429);
@@ -174,14 +174,14 @@ fn the_members_agree_on_the_latest_rules_that_any_of_them_has() {
     let agree = |set: RuleSet| rulebook.agree(Some((set.version, text(&set).as_bytes())), 1);
     assert_eq!(rulebook.agree(None, 1), command(1));
     assert_eq!(agree(rules(1, RULES)), None);
-    // Another has later ones, which hold here too.
+    // Newer rules from the group take effect here too.
     assert_eq!(agree(rules(3, "[]")), None);
     assert_eq!(rulebook.page().version, 3);
-    // What the file says holds when all have it.
+    // The file's rules take effect only once the group stores them.
     rulebook.give(rules(4, RULES));
     assert_eq!(rulebook.agree(Some((3, b"")), 1), command(4));
     assert_eq!(rulebook.page().version, 3);
-    // Rules of a later version than this one's program.
+    // Rules that this build cannot parse.
     assert_eq!(
         rulebook.agree(Some((5, br#"{"version": 5, "rules": [{}]}"#)), 1),
         None
@@ -203,7 +203,7 @@ fn descriptor(entries: &[(&str, &str)]) -> RateLimitDescriptor {
     }
 }
 
-/// Over the listener's routes: a message behind its length.
+/// Calls `ShouldRateLimit` through the listener's routes.
 async fn ask(
     limiter: &Arc<Limiter>,
     domain: &str,
@@ -258,7 +258,7 @@ async fn requests_of_a_batch_are_answered_as_if_each_had_come_alone() {
     };
     let refused = call::<RateLimitBatchResponse>(&limiter, path, &both("")).await;
     assert!(refused.unwrap_err().contains("domain"));
-    // What was refused as a whole took nothing.
+    // The rejected batch consumed nothing.
     for expected in [[1, 0, 0], [0, 0, 0]] {
         let answer: RateLimitBatchResponse = call(&limiter, path, &both("shop")).await.unwrap();
         let left = answer.responses.iter();

@@ -1,5 +1,5 @@
-//! A call of gRPC with one message each way. tonic's own servers wait without end for the rest of a message, and hold what came of
-//! it outside of any budget.
+//! Unary gRPC calls with a timeout and admission control. tonic's servers wait forever for the rest of a message, and buffer
+//! it outside any budget.
 
 use std::future::ready;
 use std::sync::Arc;
@@ -18,12 +18,12 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use crate::http::PATIENCE;
 
-/// Before a message: whether it is compressed, and its length.
+/// The length of gRPC's message prefix: a compression flag and a 4-byte length.
 const PREFIX: usize = 5;
 
-/// What reads requests.
+/// Reads unary requests.
 pub struct Unary {
-    /// Who is waited for.
+    /// Bounds the requests whose message is incomplete.
     pub admission: Arc<Admission>,
     /// The largest message.
     pub max_request_bytes: usize,
@@ -56,7 +56,7 @@ impl From<ReadError> for Status {
 }
 
 impl Unary {
-    /// The message of a request.
+    /// Reads and decodes a request's message.
     pub async fn read<M: Message + Default>(
         &self,
         held: &Held,
@@ -108,7 +108,7 @@ impl Unary {
     }
 }
 
-/// What the caller gets.
+/// Encodes a unary response or an error status.
 pub fn reply(answer: Result<impl Message, Status>) -> Response {
     let message = match answer {
         Ok(message) => message.encode_to_vec(),
@@ -119,7 +119,7 @@ pub fn reply(answer: Result<impl Message, Status>) -> Response {
         HeaderName::from_static("grpc-status"),
         HeaderValue::from_static("0"),
     )]);
-    // Mapped, it tells no length: some clients would take that for the end, and miss the trailers.
+    // `map_frame` hides the body's length. Some clients would stop at Content-Length and miss the trailers.
     let body = Full::new(Bytes::from(bytes)).map_frame(|frame| frame);
     let mut response = Response::new(Body::new(body.with_trailers(ready(Some(Ok(trailers))))));
     response
@@ -139,7 +139,7 @@ mod tests {
 
     use super::*;
 
-    /// Of these bytes, one at a time, after which the client is silent.
+    /// Reads a request whose bytes arrive one at a time, after which the client stays silent.
     async fn read(unary: &Unary, bytes: &'static [u8]) -> Result<String, Code> {
         let pieces = stream::iter(bytes.chunks(1).map(Ok::<_, Infallible>));
         let body = Body::from_stream(pieces.chain(stream::pending()));

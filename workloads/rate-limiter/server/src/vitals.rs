@@ -1,4 +1,4 @@
-//! What the member tells of itself at `/status` and `/readyz`.
+//! The member's status and readiness, for `/status` and `/readyz`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,7 @@ use crate::peers::Peers;
 /// The member as the health listener sees it.
 pub struct MemberVitals {
     about: About,
-    /// Drawn per process: with it goes all that it counted.
+    /// Random per process, since the counters in memory end with the process.
     incarnation: String,
     limiter: Arc<Limiter>,
     seated: Option<Seated>,
@@ -24,18 +24,18 @@ pub struct MemberVitals {
     stop: CancellationToken,
 }
 
-/// What there is to tell of a member that keeps limits with others.
+/// The sources of status in cluster mode.
 pub struct Seated {
-    /// As one who votes on whose a counter is.
+    /// The status of the metadata group.
     pub group: GroupVitals,
-    /// Whether it does: the group of any other stays empty.
+    /// Whether this member is a voter. A non-voter's group stays empty.
     pub votes: bool,
-    /// As one who has some.
+    /// The state of counter ownership.
     pub peers: Arc<Peers>,
 }
 
 impl MemberVitals {
-    /// Of a process that just began.
+    /// Creates the reporter of a member that is not serving yet.
     pub fn new(
         about: About,
         limiter: Arc<Limiter>,
@@ -52,7 +52,7 @@ impl MemberVitals {
         }
     }
 
-    /// Clients are listened to from now on.
+    /// Records that the client listeners are open.
     pub fn opened(&self) {
         self.is_open.store(true, Ordering::Relaxed);
     }
@@ -60,7 +60,7 @@ impl MemberVitals {
 
 impl Vitals for MemberVitals {
     fn status(&self) -> MemberStatus {
-        // The operator asks whom the group can count on, and the kubelet who has an answer for clients.
+        // The operator needs to know whether the Raft group can count on this member; the kubelet, whether it can serve.
         let is_counted_on = self.seated.iter().all(|it| it.of_group().is_ok());
         let ready = is_counted_on && self.readiness().is_ok();
         let own = self.limiter.status();
@@ -107,7 +107,7 @@ impl Seated {
     }
 
     fn readiness(&self) -> Result<(), String> {
-        // Were those without a leader taken out of the Service, nobody would be left to answer as `onPartition` says.
+        // Stay ready without a Raft leader. Otherwise the Service would have no endpoints left to apply `onPartition`.
         let is_leaderless = {
             let groups = self.group.groups.borrow();
             let group = groups.group(self.group.group);
@@ -119,7 +119,7 @@ impl Seated {
         self.of_group()?;
         match self.peers.has_begun() {
             true => Ok(()),
-            false => Err("the other members do not leave it its part of the limits yet".into()),
+            false => Err("the member has not taken over its counters yet".into()),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Counters that change hands. Who gives one away has forgotten it, and who gets one adds it to what he has.
+//! Handover, replication and snapshots of counters. In a handover the sender drops the counter and the recipient merges it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -10,12 +10,12 @@ use crate::planted::planted;
 use crate::ring::{Succession, is_everybodys, outlives_its_owner};
 use crate::state::State;
 
-/// So many bytes are sent at once, and one counter more.
+/// A chunk is closed once it exceeds this size.
 const PIECE: usize = 1 << 18;
-/// Where a counter tells its algorithm a loan has this. Loans come last in a piece: an older build reads no further.
+/// Marks a lease record, in the position of a counter's algorithm tag. Leases come last in a chunk: older builds stop there.
 const LOAN: u8 = u8::MAX;
 
-/// What is sent, by who gets it.
+/// Encoded chunks, by recipient.
 #[derive(Default)]
 struct Pieces<'h> {
     full: Vec<(String, Vec<u8>)>,
@@ -40,19 +40,19 @@ impl<'h> Pieces<'h> {
 }
 
 impl Counters {
-    /// What was lent of counters that go to others counts as spent, and goes with them. To be called first.
+    /// Counts the leases of outgoing counters as spent, and queues them for handover. Call it before `hand_over`.
     pub fn close(&mut self, succession: &Succession, now: Micros) {
         self.go_on(now);
         self.end_loans_of(|amount| !succession.heirs(amount.key, amount.root).is_empty());
     }
 
-    /// Whether there was room for all that came and still counts: the rest cannot be handed on.
+    /// Whether every live counter that was handed to this member found room. One that did not cannot be passed on.
     #[must_use]
     pub fn has_all(&self) -> bool {
         self.unplaced.is_over(self.now)
     }
 
-    /// Those of these places that others are to have, as [`Counters::take_over`] reads them, each piece behind a name.
+    /// Encodes the entries in `indexes` that move to other members. Returns recipients and chunks for [`Counters::take_over`].
     pub fn hand_over(
         &mut self,
         places: Range<usize>,
@@ -86,9 +86,9 @@ impl Counters {
         pieces.all()
     }
 
-    /// Those of these places that count for long and that there were requests for since this was asked last, for whoever has them
-    /// next if this member dies: `heir` knows him by the root. They stay here, and what comes of them is the same however often
-    /// they are taken over. With `is_again` all are told: others have them next, or did not hear it.
+    /// Encodes the changed long-window counters in `indexes` for their successors, which `recipient` finds by shard key. The
+    /// counters stay here, and applying a chunk twice is harmless. `is_full_sync` includes unchanged counters, for use after
+    /// a ring change or a failed send.
     pub fn tell<'h>(
         &mut self,
         places: Range<usize>,
@@ -114,16 +114,15 @@ impl Counters {
         pieces.all()
     }
 
-    /// Takes in what another member handed over.
+    /// Merges a chunk from another member.
     ///
     /// # Errors
-    /// When it is something else; what was read until then is kept.
+    /// The chunk is malformed. Counters read before the error are kept.
     pub fn take_over(&mut self, piece: &[u8], now: Micros) -> Result<(), Malformed> {
         self.recall(piece, now, now)
     }
 
-    /// Those of these places whose windows are long and that only their owner has, as [`Counters::recall`] reads them. They stay
-    /// here.
+    /// Encodes the live, non-gossip long-window counters in `indexes` for [`Counters::restore`]. They stay here.
     pub fn copy(&mut self, places: Range<usize>, now: Micros) -> Vec<u8> {
         self.go_on(now);
         let (now, mut piece) = (self.now, Vec::new());
@@ -136,14 +135,14 @@ impl Counters {
         piece
     }
 
-    /// Takes in what was told then, by the same clock.
+    /// Merges a chunk that was encoded at time `told` on the same clock.
     ///
     /// # Errors
-    /// When it is something else; what was read until then is kept.
+    /// The chunk is malformed. Counters read before the error are kept.
     pub fn recall(&mut self, piece: &[u8], told: Micros, now: Micros) -> Result<(), Malformed> {
         self.go_on(now);
         let (now, mut reader) = (self.now, Reader(piece));
-        // A clock that was set back makes nothing last longer.
+        // A clock that was set back must not extend any window.
         let told = told.min(now);
         while !reader.0.is_empty() {
             let (key, root) = (u128::from_be_bytes(reader.bytes()?), reader.long()?);
@@ -190,7 +189,7 @@ impl Counters {
                 fresh_at,
                 state,
             };
-            // Of what counts for long all is told each time, and of the others some is missing from then on.
+            // A replicated counter arrives complete each time. Any other stays incomplete once a part of it overflowed.
             let is_whole = outlives_its_owner(key) || !self.unplaced.has(key, now);
             let placed = match is_whole {
                 true => self.put(entry),
@@ -240,7 +239,7 @@ mod tests {
     const NOW: Micros = 20_000 * 86_400 * 1_000_000;
     const HOUR: Micros = 3_600_000_000;
 
-    /// After the only member there is another one, and the first has gone.
+    /// A change in which a-1 replaces a-0 as the only member.
     fn succession() -> Succession {
         let ring = |name: &str| Ring {
             version: 1,
@@ -258,7 +257,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whoever counts on, on a clock of his own, says what the first would have said; but the calendar is the first's.
+        /// The new owner decides as the old one would have, on its own clock but with the old owner's window boundaries.
         #[test]
         fn the_next_owner_continues_where_the_last_one_was(
             algorithm in algorithms(),
@@ -326,7 +325,7 @@ mod tests {
         }
     }
 
-    /// A member whose only counter is in use gets another one's: that begins anew when nothing of it counts any more, and no sooner.
+    /// A counter handed to a full table is refused until its usage has expired, even if room appears earlier.
     #[test]
     fn who_has_no_room_for_what_comes_begins_no_second_budget() {
         for algorithm in crate::codec::ALGORITHMS {

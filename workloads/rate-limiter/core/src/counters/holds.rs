@@ -1,5 +1,5 @@
-//! What is set aside for requests that others decide on as well: see [`crate::accord`]. It is nobody else's, and counts as taken
-//! only when it is.
+//! The owner's side of two-phase reservations (see [`crate::TwoPhaseReservation`]). Reserved hits are unavailable to other
+//! requests, and count as consumed only on commit.
 
 use std::collections::VecDeque;
 
@@ -10,23 +10,23 @@ use super::{Claim, Counters};
 use crate::planted::planted;
 use crate::{Act, Finding, Micros};
 
-/// For how long: whoever asks has heard of all by then, or asks no more.
+/// How long a reservation lasts. By then the coordinator has all responses or has timed out.
 pub const HOLD: Micros = 320_000;
-/// Of so many claims at a time. Beyond these nothing is, and a request may be overtaken: it is refused early then.
+/// Claims reserved at a time. Beyond this nothing is reserved, so a request may be overtaken and refused at commit.
 const MOST: usize = 1 << 16;
 
-/// All of it. Keys and numbers are drawn by members, so that nobody can make the maps slow.
+/// All reservations. Clients cannot choose keys or numbers, so a fixed hash seed is safe.
 #[derive(Debug, Default)]
 pub struct Holds {
     by_request: HashMap<u64, Vec<(u128, u32)>, FixedState>,
     by_key: HashMap<u128, u32, FixedState>,
-    /// When they end, the first in front; some are taken or released by then.
+    /// Expiry times, earliest first. May include reservations that were committed or released.
     ends: VecDeque<(Micros, u64)>,
     claims: usize,
 }
 
 impl Holds {
-    /// How many requests of a counter are set aside.
+    /// The reserved hits of a counter.
     pub fn of(&self, key: u128) -> u32 {
         match self.by_key.is_empty() || planted!(SetAsideForNobody) {
             true => 0,
@@ -43,7 +43,7 @@ impl Holds {
         self.ends.push_back((now + HOLD, request));
     }
 
-    /// Of these counters nothing is set aside for the request any more.
+    /// Drops a request's reservations on the counters that `is_one` selects.
     pub fn remove(&mut self, request: u64, is_one: impl Fn(u128) -> bool) {
         let Some(claims) = self.by_request.get_mut(&request) else {
             return;
@@ -77,7 +77,7 @@ impl Holds {
 }
 
 impl Counters {
-    /// Sets aside what a request needs that is allowed here.
+    /// Reserves the hits of a request that is allowed here.
     pub(super) fn hold(&mut self, request: u64, claims: &[Claim], findings: &[Finding]) {
         let has_room = self.holds.claims + claims.len() <= MOST && self.holds.ends.len() < MOST;
         let judged = claims.iter().zip(findings).filter(|_| has_room);
@@ -88,7 +88,7 @@ impl Counters {
             return;
         }
         for (key, _) in &held {
-            // Its counter is nobody else's before that.
+            // The entry must outlive the reservation.
             if let Some(at) = self.find(*key) {
                 let entry = &mut self.entries[at];
                 entry.fresh_at = entry.fresh_at.max(self.now + HOLD + 1);
@@ -97,7 +97,7 @@ impl Counters {
         self.holds.add(request, held, self.now);
     }
 
-    /// The request was refused by another: what was set aside for it is free again.
+    /// Releases the reservations of a request that another owner refused.
     pub fn release(&mut self, request: u64, now: Micros) {
         self.go_on(now);
         self.holds.remove(request, |_| true);

@@ -1,12 +1,11 @@
-//! What the owner of a counter lends ahead to members that are asked often, so that these decide alone.
+//! The owner's side of quota leases: hits granted in advance to busy members, which then decide locally.
 //!
-//! What is lent is nobody else's, and counts as taken when it comes back or ends: at its end all of it, since nobody knows. So
-//! it never counts for a shorter time than if it had been taken here when it was spent, and together no more go on than the
-//! algorithm allows.
+//! Leased hits are unavailable to others. The spent part is counted when the lease is returned, and all of it if the lease
+//! expires. A hit is thus never counted earlier than it was spent, and the total never exceeds what the algorithm allows.
 //!
-//! Who has a loan goes on spending it when the counter changes hands, and may not even hear of that. So it is handed over too, and
-//! counts when it ends: counted only at the hand-over it left the window too soon (seed 7348). It does count then as well, for the
-//! disk and for an heir of an older build, which know of no loans.
+//! A holder keeps spending when the counter moves, and may not even learn of the move. So the lease is handed over too, and
+//! counted when it ends: counted only at the handover, it would leave the window too soon. It is also counted at the
+//! handover, for checkpoints and for recipients of older builds, which know no leases.
 
 use std::collections::VecDeque;
 
@@ -17,39 +16,39 @@ use super::{Amount, Counters};
 use crate::Micros;
 use crate::planted::planted;
 
-/// For how long a member spends what it was lent, from when it asked.
+/// How long the holder may spend a lease, from the time it requested it.
 pub const LOAN: Micros = 800_000;
-/// How long the owner leaves it to him, on a clock that runs up to 5 % faster: what is left must have come back by then.
+/// When the owner expires a lease. This allows for a clock that runs 5 % faster, and for the return message.
 pub const LOAN_ENDS: Micros = 1_050_000;
-/// Loans at a time. Beyond these the owner decides on each request.
+/// Leases at a time. Beyond this the owner decides every request itself.
 pub(crate) const MOST_LOANS: usize = 1 << 16;
-/// Such a part of what is left, shared out among the members, is lent at once: so no more than half is ever refused early.
+/// A lease is at most `remaining / (GRANT_DIVISOR * members)`, so that at most half the limit is ever refused early.
 const PART: u32 = 4;
 
-/// What is lent.
+/// A granted lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lent {
-    /// How many requests.
+    /// The leased hits.
     pub count: u32,
-    /// How many more the counter has left.
+    /// The hits that the counter has left besides these.
     pub remaining: u32,
-    /// How long until it is as if nothing had ever been taken.
+    /// Time until the full quota is available again.
     pub fresh_in: Micros,
 }
 
-/// All that is lent. Keys and numbers are drawn by members, so that nobody can make the maps slow.
+/// All granted leases. Clients cannot choose keys or numbers, so a fixed hash seed is safe.
 #[derive(Debug, Default)]
 pub struct Loans {
     by_number: HashMap<u64, Amount, FixedState>,
     by_key: HashMap<u128, u32, FixedState>,
-    /// When they end, the first in front; some are back by then.
+    /// Expiry times, earliest first. May include leases that were returned.
     ends: VecDeque<(Micros, u64)>,
-    /// Those that are to be handed over, each behind its number.
+    /// Leases queued for handover, with their numbers.
     pub leaving: Vec<(u64, Amount)>,
 }
 
 impl Loans {
-    /// How many requests of a counter are lent.
+    /// The leased hits of a counter.
     pub fn of(&self, key: u128) -> u32 {
         match self.by_key.is_empty() {
             true => 0,
@@ -59,7 +58,7 @@ impl Loans {
 
     fn add(&mut self, number: u64, mut amount: Amount, now: Micros) {
         let lent = self.by_key.entry(amount.key).or_default();
-        // Of what another hands over nobody has checked the sum.
+        // Counts that arrive in a handover are unchecked, and their sum could overflow.
         amount.count = amount.count.min(u32::MAX - *lent);
         *lent += amount.count;
         self.by_number.insert(number, amount);
@@ -79,7 +78,7 @@ impl Loans {
 }
 
 impl Counters {
-    /// Lends so many, or as many as one of so many members can have; none where that is nothing. No number is used twice.
+    /// Grants the wanted hits, capped at one member's share. Returns `None` if that is 0, or if `number` is in use.
     pub fn lend(
         &mut self,
         number: u64,
@@ -106,7 +105,7 @@ impl Counters {
         if lends.count == 0 {
             return None;
         }
-        // It is nobody else's before the loan has ended.
+        // The entry must outlive the lease.
         entry.fresh_at = entry.fresh_at.max(now + LOAN_ENDS + 1);
         let fresh_in = count.fresh_at(quota).saturating_sub(now);
         self.loans.add(number, lends, now);
@@ -117,13 +116,13 @@ impl Counters {
         })
     }
 
-    /// A loan is back, of which so many were spent. One that has ended was counted, and nothing changes.
+    /// Ends a lease and counts its `spent` hits. Does nothing if the lease has already expired.
     pub fn returned(&mut self, number: u64, spent: u32, now: Micros) {
         self.go_on(now);
         self.end_loan(number, spent);
     }
 
-    /// Takes over what another had lent. As many as it can lend itself have room beside its own.
+    /// Takes over a lease that the previous owner granted. Up to `MAX_LEASES` fit in addition to this member's own.
     pub(super) fn inherit_loan(&mut self, number: u64, loan: Amount) {
         if self.loans.by_number.contains_key(&number) || self.loans.ends.len() >= 2 * MOST_LOANS {
             return;
@@ -138,7 +137,7 @@ impl Counters {
         self.loans.add(number, loan, self.now);
     }
 
-    /// All that is lent of some counters counts as spent, and is to be handed over.
+    /// Counts the selected leases as fully spent, and queues them for handover.
     pub(super) fn end_loans_of(&mut self, is_one: impl Fn(&Amount) -> bool) {
         if planted!(LoansStayBehind) {
             return;

@@ -1,8 +1,8 @@
-//! Places that are marked, a bit each.
+//! A growable bit set.
 
 use std::ops::Range;
 
-/// See the module.
+/// A set of entry indexes, one bit each.
 #[derive(Debug, Default)]
 pub struct Marks(Vec<u64>);
 
@@ -15,7 +15,7 @@ impl Marks {
         self.0[word] |= 1 << (place % 64);
     }
 
-    /// The marked ones among these, which are not marked any more.
+    /// Removes and returns the members within a range.
     pub fn take(&mut self, places: Range<usize>) -> Vec<usize> {
         let mut taken = Vec::new();
         let mut place = places.start;

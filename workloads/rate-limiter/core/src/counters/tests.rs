@@ -134,15 +134,14 @@ fn what_logs_remember_is_given_back_though_nobody_asks() {
 }
 
 proptest! {
-    /// Whoever has no counter while all are in use is refused, and whoever has one keeps it: nobody gets more than
-    /// the limit in any second.
+    /// A full table refuses new keys and keeps existing ones, so no key exceeds its limit in any second.
     #[test]
     fn no_memory_is_a_second_budget(
         requests in prop::collection::vec((0_u128..12, 0_u64..SECOND / 4), 1..300),
         most in 1_usize..8,
     ) {
         let (mut counters, mut now) = (Counters::new(most), NOW);
-        // Logs without room refuse early, which is tried elsewhere.
+        // An exhausted log budget refuses early, which is tested elsewhere.
         counters.room = Room::new(usize::MAX);
         let mut taken = BTreeMap::<u128, Vec<Micros>>::new();
         for (key, after) in requests {

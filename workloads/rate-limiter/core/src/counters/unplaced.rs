@@ -1,16 +1,16 @@
-//! What was handed over while all counters were in use. Only until when it counts is remembered: whoever comes with such a key
-//! meanwhile is refused, as while there was no counter, and begins no second budget.
+//! Counters that were handed over while the table was full. Only their expiry is kept. Requests for such a key are refused
+//! until then, so that it does not get a fresh limit.
 
 use crate::Micros;
 
-/// Several keys share one: some are refused that had counted nothing, and none begins anew.
+/// Keys share buckets. A collision can refuse an unrelated key, but never resets a limit.
 const PLACES: usize = 1 << 14;
 
-/// By place, the end of what counts longest there. Takes no memory before something is.
+/// The latest expiry in each bucket. Allocated on first use.
 #[derive(Debug, Default)]
 pub struct Unplaced(Vec<Micros>);
 
-/// The last two bits say what kind of counter it is.
+/// Skips the key's two low bits, which encode the kind of counter.
 fn place(key: u128) -> usize {
     (key >> 2) as usize % PLACES
 }
@@ -22,12 +22,12 @@ impl Unplaced {
         *until = fresh_at.max(*until);
     }
 
-    /// Whether nothing counts any more.
+    /// Whether every overflowed counter has expired.
     pub fn is_over(&self, now: Micros) -> bool {
         self.0.iter().all(|until| *until <= now)
     }
 
-    /// Whether there may be something of this key that still counts.
+    /// Whether this key may have overflowed usage that has not expired.
     pub fn has(&self, key: u128, now: Micros) -> bool {
         self.0.get(place(key)).is_some_and(|until| *until > now)
     }

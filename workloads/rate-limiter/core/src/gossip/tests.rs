@@ -1,4 +1,4 @@
-//! Members that tell each other over a bad network, of which ways are cut for a while.
+//! Property tests of gossip over a lossy network with partitions.
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -13,10 +13,10 @@ const MEMBERS: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    /// So long nothing but gossip.
+    /// Time passes with gossip but no requests.
     Pass(Micros),
     Ask(usize),
-    /// Nothing goes between these two, or everything again.
+    /// Cuts or heals the link between two members.
     Cut(usize, usize, bool),
 }
 
@@ -35,7 +35,7 @@ fn id(member: usize) -> Id {
     Id { name, incarnation }
 }
 
-/// The most that fell into a time of [`MAX_LAG`].
+/// The most hits within any span of [`MAX_LAG`].
 fn most_at_once(taken: &[Micros]) -> usize {
     let within = |(at, begun): (usize, &Micros)| {
         let later = taken[at..].iter();
@@ -45,7 +45,7 @@ fn most_at_once(taken: &[Micros]) -> usize {
 }
 
 struct Outcome {
-    /// By so many more went on than the stated bound.
+    /// Hits allowed beyond the documented bound.
     over: usize,
     admitted: usize,
 }
@@ -79,7 +79,7 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Fate>, heeds_silence: bool) -
             Event::Pass(after) => {
                 let until = time + after;
                 while time < until {
-                    // Each has its turn in the interval.
+                    // Members gossip at different offsets in the interval.
                     let before = time / (INTERVAL / 10);
                     time = until.min(time + INTERVAL / 10);
                     for member in 0..MEMBERS {
@@ -148,7 +148,7 @@ proptest! {
     }
 }
 
-/// The same world sees the mistake that it is there to see.
+/// Checks that the model catches the bug it is meant to catch.
 #[test]
 fn who_does_not_heed_silence_is_found_out() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();

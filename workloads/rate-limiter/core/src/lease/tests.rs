@@ -1,5 +1,5 @@
-//! Members that borrow of one owner over a bad network, with clocks of their own. All that any of them lets through must fit
-//! into one counter that sees everything when it happens.
+//! Property tests of leases over a lossy network with clock drift. All allowed hits must fit one reference counter that sees
+//! each hit when it happens.
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -10,7 +10,7 @@ use crate::{Algorithm, Counters};
 
 const NOW: Micros = 20_000 * 86_400 * 1_000_000;
 const HOUR: Micros = 3_600_000_000;
-/// The first of whom is the owner.
+/// Member 0 is the owner.
 const MEMBERS: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
@@ -28,11 +28,11 @@ enum Message {
 
 #[derive(Debug, Default)]
 struct Outcome {
-    /// More went on than the algorithm allows.
+    /// More was allowed than the algorithm permits.
     is_over: bool,
-    /// So often a borrower decided alone.
+    /// Requests decided from a lease.
     alone: usize,
-    /// The most that there was left when one request was refused.
+    /// The most quota that was really left when a single hit was refused.
     early: u32,
 }
 
@@ -64,7 +64,7 @@ fn claims() -> impl Strategy<Value = Claim> {
         .prop_map(|(algorithm, limit, seconds)| claim(algorithm, limit, seconds, 1))
 }
 
-/// The borrowers' clocks run at so many percent of the owner's, and are hours apart from it.
+/// The holders' clocks run at `pace` percent of the owner's, with an offset of an hour.
 fn run(claim: &Claim, steps: &[Step], fates: Vec<Fate>, pace: u64) -> Outcome {
     let (mut owner, mut truth) = (Counters::new(1000), Counters::new(1000));
     let mut purses: Vec<_> = (0..MEMBERS)
@@ -152,7 +152,7 @@ proptest! {
     }
 }
 
-/// The same world sees the mistake that it is there to see, and members do decide alone in it.
+/// Checks that the model catches the bug it is meant to catch, and that leases are really used.
 #[test]
 fn who_spends_after_the_time_is_found_out() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();

@@ -1,10 +1,10 @@
-//! Whether a member has all that was counted of what is its own. Who has not answers as `onPartition` says, for one window.
+//! Tracks which counters may have lost usage in an ownership change. Those are in doubt: `onPartition` applies for one window.
 //!
-//! Roots change hands by slots. With each goes a deed, behind its counters: it is good for one version of the ring, and says until
-//! when something counts that was lost on the way before. Whoever has a slot by a ring and no deed for that takes everything for
-//! lost that anybody may have let through; a deed that comes late ends that.
+//! Ownership moves by slot. After a slot's counters, the old owner sends a receipt. It is valid for one ring version and says
+//! how long usage lost in earlier changes may still count. An owner without a receipt assumes that any amount of usage was
+//! lost. A late receipt ends that assumption.
 //!
-//! In a ring that nobody has ever left nothing is taken for lost: so a group begins with whole limits, however its members meet.
+//! Nothing is assumed lost in a ring that no member has ever left, so a new cluster starts with full limits in any join order.
 
 #[cfg(test)]
 mod tests;
@@ -17,39 +17,39 @@ use crate::planted::planted;
 use crate::rules::LONG;
 use crate::{Claim, Decision, Micros, OnPartition, Quota, Source};
 
-/// Nobody refuses for longer: counters of longer windows outlive their owners.
+/// The longest window that can be in doubt. Counters of longer windows are replicated.
 const LONGEST: Duration = Duration::from_micros(LONG);
 
-/// What a member vouches for to another: for each how long something counts in the longest windows that it does not know of.
+/// Confirms a complete handover. Each value is how long previously lost usage may still count in the longest window.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Vouched {
-    /// The slots that are the other's now.
+    /// The slots that the recipient now owns.
     pub slots: Vec<(u16, Micros)>,
-    /// To one who is new: this member's part of the counters that all have.
+    /// For a joining member: covers the sender's part of the gossip counters.
     pub everybodys: Option<Micros>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Deed {
     version: u64,
-    /// From then on nothing counts that was lost.
+    /// From this time on, no lost usage counts.
     whole_at: Duration,
 }
 
-/// Those of one process. Times are its own, as the seat's are.
+/// The in-doubt state of one process. Times are on its own clock, like those of the ownership lease.
 #[derive(Debug)]
 pub struct Deeds {
     id: Id,
-    /// Of the last ring that it saw.
+    /// The version of the last ring seen.
     version: u64,
     slots: Vec<Deed>,
-    /// Of the counters that all have, by the ring in which it began to take part; and how many others were there.
+    /// The state of the gossip counters as of the ring that this process joined, and the number of peers then.
     everybodys: (Deed, usize),
-    /// The same, by those who have vouched for their parts.
+    /// The same from the receipts so far, and their number.
     vouched: (Deed, usize),
 }
 
-/// Of what is taken for lost now: those who had it may go on deciding, and spending what they lent, until that has lapsed.
+/// When usage that is assumed lost now stops counting. The old owner and its leases may be active for the takeover delay.
 fn lost(now: Duration) -> Duration {
     match planted!(BeginsAnew) {
         true => Duration::ZERO,
@@ -57,7 +57,7 @@ fn lost(now: Duration) -> Duration {
     }
 }
 
-/// Whether nobody came and went between both: who has a slot by both had it all the time.
+/// Whether no member both joined and left between the two rings. If so, a slot owned in both was owned throughout.
 fn is_straight(before: &Ring, after: &Ring) -> bool {
     let came = after.ids().filter(|id| !before.has(id)).count();
     let names = before.members.keys();
@@ -66,7 +66,7 @@ fn is_straight(before: &Ring, after: &Ring) -> bool {
 }
 
 impl Deeds {
-    /// Of a process that has seen no ring.
+    /// Creates the state of a process that has seen no ring.
     #[must_use]
     pub fn new(id: Id) -> Self {
         Self {
@@ -78,7 +78,7 @@ impl Deeds {
         }
     }
 
-    /// It goes by a newer ring, before it decides by that.
+    /// Applies a newer ring. Call it before deciding by that ring.
     pub fn learn(&mut self, before: &Ring, after: &Ring, now: Duration) {
         let version = after.version;
         self.version = version;
@@ -105,10 +105,10 @@ impl Deeds {
         }
     }
 
-    /// What it vouches for, by name, when it has handed over the counters of a change.
+    /// The receipts to send, by recipient, after the counters of a change have been handed over.
     pub fn give(&mut self, change: &Succession, now: Duration) -> BTreeMap<String, Vouched> {
         let (before, after) = (change.before(), change.after());
-        // Under a version that was missed somebody else may have counted.
+        // Under a missed version, another member may have counted.
         let is_next = before.has(&self.id) && before.version + 1 == after.version;
         let rest = |deed: &Deed| match planted!(DoubtStaysBehind) {
             true => 0,
@@ -122,7 +122,7 @@ impl Deeds {
                 continue;
             };
             if deed.version != before.version {
-                // It is back already, and what came with it has just been given away.
+                // The slot has already returned, and the counters that came back with it were just handed over.
                 deed.whole_at = lost(now);
             } else if is_next {
                 let vouched = given.entry(heir.to_owned()).or_default();
@@ -136,13 +136,13 @@ impl Deeds {
         given
     }
 
-    /// Another has handed over all that is this member's by this version of the ring.
+    /// Records that another member has completed its handover for this ring version.
     pub fn take(&mut self, version: u64, vouched: &Vouched, now: Duration) {
         let deed = |rest: Micros| Deed {
             version,
             whole_at: now + Duration::from_micros(rest).min(LAPSE + LONGEST),
         };
-        // By a later ring it may have given some away before these came.
+        // Under a later ring, this member may have passed some slots on before these counters arrived.
         if version < self.version {
             return;
         }
@@ -169,7 +169,7 @@ impl Deeds {
         }
     }
 
-    /// For how long something may still count in a counter that the member does not know of.
+    /// How long lost usage may still count in this counter. `None` if it is not in doubt.
     #[must_use]
     pub fn doubt(&self, (key, root): (u128, u64), quota: &Quota, now: Duration) -> Option<Micros> {
         let deed = match is_everybodys(key) {
@@ -181,8 +181,8 @@ impl Deeds {
         Some(rest.as_micros() as Micros).filter(|rest| *rest > 0)
     }
 
-    /// Decides on claims as one of so many members; `decide` has the counters. What these refuse is over the limit whatever was
-    /// lost. Of the rest, while there is doubt, `Deny` lets nothing through, `Allow` all, and `Local` what is not the others' shares.
+    /// Decides claims with `decide`, which runs on the local counters. What they refuse is over limit whatever was lost.
+    /// Otherwise, in doubt, `Deny` allows nothing, `Allow` holds nothing back, and `Local` holds back the other members' shares.
     pub fn decide(
         &self,
         claims: &[Claim],

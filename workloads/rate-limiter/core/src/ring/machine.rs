@@ -1,4 +1,4 @@
-//! What a raft group of the members agrees on: the ring, and the rules.
+//! The Raft state machine that stores the ring and the rules.
 
 use bytes::Bytes;
 use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
@@ -7,15 +7,15 @@ use quorate_store::{Read, StateError};
 use super::{Command, Ring};
 
 const RING: &[u8] = b"ring";
-/// Their version, in 8 bytes, and their text.
+/// The value is an 8-byte version followed by the rules' text.
 const RULES: &[u8] = b"rules";
 
-/// Applies commands. It answers nothing: who asked reads what there is.
+/// Applies ring and rule commands. Responses are empty: the proposer reads the state instead.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Machine;
 
 impl Machine {
-    /// A command as the group takes it.
+    /// Encodes a command for the Raft log.
     #[must_use]
     pub fn encode(command: &Command) -> Bytes {
         serde_json::to_vec(command).unwrap_or_default().into()
@@ -82,7 +82,7 @@ pub fn read_ring(read: &dyn Read, group: GroupId) -> Result<Ring, StateError> {
     ring_in(read.get(&[&machine_prefix(group)[..], RING].concat())?)
 }
 
-/// The rules in a group's state, behind their version; none before anybody told it of some.
+/// The version and text of the rules in a group's state. `None` until some are stored.
 ///
 /// # Errors
 /// When the state is damaged or cannot be decoded.

@@ -1,45 +1,44 @@
-//! What members ask each other: whether claims on counters of the other fit. Both are records of one length each, behind a
-//! number by which an answer finds its question.
+//! The request and response that forward claims to their owner. Both hold fixed-size records after a correlation number.
 //!
-//! A question names the ring by which the other is the owner. Who goes by another one refuses it and shows his own, so that both
-//! go by the newer one before anything is decided.
+//! A request names the ring version under which the recipient is the owner. A recipient on another version rejects it and
+//! returns its own ring, so both move to the newer one before anything is decided.
 
 use super::Ring;
 use crate::codec::{Malformed, Reader, place, put_quota, put_text};
 use crate::{Act, Claim, Finding, OnPartition, Purpose, Sharing, Source};
 
-/// The first byte of a question. Notices have others.
+/// The first byte of a request. Notifications use other values.
 pub(super) const KIND: u8 = 0;
 
-/// In the order of their numbers.
+/// In wire order.
 const ON_PARTITION: [OnPartition; 3] = [OnPartition::Local, OnPartition::Deny, OnPartition::Allow];
 /// In wire order. Only rules with `overdraft` send `Charge`, and a group accepts those from feature level 2.
 const ACTS: [Act; 3] = [Act::Take, Act::GiveBack, Act::Charge];
 
-/// Claims on counters that the other decides on.
+/// Asks an owner to decide claims.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Answers have it too.
+    /// The correlation number, echoed in the response.
     pub number: u64,
-    /// The version of the ring by which the other decides on them.
+    /// The ring version under which the recipient owns the counters.
     pub version: u64,
-    /// Whether it counts.
+    /// Whether to consume, reserve, commit or only report.
     pub purpose: Purpose,
-    /// In ascending order of `ask`, and 65,535 at most.
+    /// Sorted by `descriptor`. At most 65,535.
     pub claims: Vec<Claim>,
 }
 
-/// What became of them.
+/// The owner's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// The question's.
+    /// The request's number.
     pub number: u64,
-    /// One for each claim; or the ring of the member, by which it does not decide on all of them now.
+    /// One result per claim, or the responder's ring if it may not decide all of them now.
     pub findings: Result<Vec<Finding>, Ring>,
 }
 
 impl Question {
-    /// As it is sent.
+    /// Encodes the request.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(28 + 53 * self.claims.len());
@@ -68,10 +67,10 @@ impl Question {
         out
     }
 
-    /// Reads what another member sent.
+    /// Decodes a request.
     ///
     /// # Errors
-    /// When it is none.
+    /// The bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader(bytes);
         reader.one_of(&[KIND])?;
@@ -107,7 +106,7 @@ fn claim(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
         act: reader.one_of(&ACTS)?,
         is_shadow: reader.one_of(&[false, true])?,
         on_partition: reader.one_of(&ON_PARTITION)?,
-        // Who asks sees to these.
+        // The sender handles these.
         sharing: Sharing::Owner,
         reserved: 0,
         quota: reader.quota()?,
@@ -115,7 +114,7 @@ fn claim(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
 }
 
 impl Answer {
-    /// As it is sent.
+    /// Encodes the response.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let findings = self.findings.as_deref().unwrap_or_default();
@@ -142,10 +141,10 @@ impl Answer {
         out
     }
 
-    /// Reads what another member sent.
+    /// Decodes a response.
     ///
     /// # Errors
-    /// When it is none.
+    /// The bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader(bytes);
         let number = reader.long()?;
@@ -160,7 +159,7 @@ impl Answer {
     }
 }
 
-/// Writes who takes part.
+/// Encodes a ring.
 pub(super) fn put_ring(out: &mut Vec<u8>, ring: &Ring) {
     out.extend(ring.version.to_be_bytes());
     out.extend((ring.members.len() as u16).to_be_bytes());
@@ -170,7 +169,7 @@ pub(super) fn put_ring(out: &mut Vec<u8>, ring: &Ring) {
     }
 }
 
-/// Reads it, and nothing may follow.
+/// Decodes a ring, which must end the message.
 pub(super) fn ring(mut reader: Reader<'_>) -> Result<Ring, Malformed> {
     let (version, count) = (reader.long()?, reader.short()?);
     let members = reader.all(count, |reader| Ok((reader.text()?, reader.long()?)))?;

@@ -1,22 +1,22 @@
-//! Which member decides on which counters, of several that keep one limit.
+//! Counter ownership in a cluster: the member list ("ring") and rendezvous hashing over it.
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `machine` | the ring as what a raft group agrees on |
-//! | `seat` | when a member may decide: never two at a time on the same counter |
-//! | `message` | what members ask each other |
-//! | `succession` | which counters go to whom when it changes |
-//! | `deeds` | whether who has them knows all that was counted |
-//! | `notice` | what they tell each other, and want no answer to |
+//! | `machine` | the Raft state machine that stores the ring |
+//! | `ownership_lease` | when a member may decide on its counters |
+//! | `message` | the request and response between members |
+//! | `change` | which counters move where when the ring changes |
+//! | `loss_tracker` | which counters may have lost usage |
+//! | `notification` | one-way messages between members |
 //!
-//! # Why a counter never has two who decide
-//! A member decides on what is its own by the latest ring that it read from the group, for [`LEASE`] from when it asked: a read
-//! that began later than a change shows it. So whoever lost a counter by a change has stopped [`LEASE`] after that at the
-//! latest. Whoever got it by the change begins [`LAPSE`] after it saw the change, which is longer by as much as two clocks may
-//! run apart. Nobody has to reach anybody for that, and who leads the group does not matter.
+//! # Why a counter never has two active owners
+//! A member decides by the latest ring that it read from the Raft group, for [`OWNERSHIP_LEASE`] from the start of the read.
+//! A read that starts after a change returns it, so an old owner stops at most [`OWNERSHIP_LEASE`] after the change. The new
+//! owner starts [`TAKEOVER_DELAY`] after it saw the change, which is longer by the allowed clock drift. This needs no
+//! communication between the two, and does not depend on which member is the Raft leader.
 //!
-//! It need not wait so long for those who say that they go by the change: they say so after all that they counted, so that the
-//! next owner continues where they were.
+//! The new owner need not wait if the old one acknowledges the new ring. The acknowledgement follows the handed-over counters,
+//! so the new owner continues from their state.
 
 mod deeds;
 mod machine;
@@ -40,7 +40,7 @@ pub use notice::{Message, Notice};
 pub use seat::{LAPSE, LEASE, Seat};
 pub use succession::{Succession, is_everybodys, outlives_its_owner};
 
-/// What all members of a cluster hash values with, and nobody who has not its UID: so they mean the same counter.
+/// The key for hashing counter keys. It is derived from the cluster's UID, so all members agree and clients cannot guess it.
 #[must_use]
 pub fn secret(cluster: &str) -> (u64, u64) {
     let mut hasher = siphasher::sip128::SipHasher13::new();
@@ -49,44 +49,44 @@ pub fn secret(cluster: &str) -> (u64, u64) {
     (secret.h1, secret.h2)
 }
 
-/// A process: what it counted begins and ends with it.
+/// Identifies one process of a member. Its in-memory counters end with it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Id {
     /// The pod's name.
     pub name: String,
-    /// Drawn when the process started.
+    /// Chosen at random when the process starts.
     pub incarnation: u64,
 }
 
-/// Who takes part.
+/// The versioned list of members that own counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ring {
-    /// Rises with every change.
+    /// Incremented by every change.
     pub version: u64,
-    /// The processes, by the names of their pods.
+    /// The incarnation of each member, by pod name.
     pub members: BTreeMap<String, u64>,
 }
 
-/// A change. Whoever proposes one needs to know nothing for certain: that no two decide does not rest on it.
+/// A command of the state machine. A proposer may act on stale information: single ownership does not depend on it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub enum Command {
-    /// A process takes part, in the place of the one that it knows under its name.
+    /// Adds a process to the ring, or replaces the previous process of that name.
     Join {
-        /// The process.
+        /// The joining process.
         id: Id,
-        /// The one before it: a late command of that one changes nothing.
+        /// The incarnation expected under that name. This compare-and-swap makes a delayed join of an old process a no-op.
         replaces: Option<u64>,
     },
-    /// A process is gone.
+    /// Removes a process from the ring.
     Leave(Id),
-    /// The members go by these rules, unless they have later ones. They are text here: only members read them.
+    /// Stores the rules, unless newer ones are stored. The state machine treats them as opaque text.
     Rules {
-        /// Rises with every change of them.
+        /// Rises with every change of the rules.
         version: u64,
-        /// All of them.
+        /// All rules.
         text: String,
     },
     /// Like `Rules`, for text that members of feature level 1 cannot read: `overdraft` or original limits.
@@ -113,7 +113,7 @@ impl Command {
     }
 }
 
-/// Roots of one slot have one owner. With so many each of a hundred members has about as much to do.
+/// Shard keys map to this many slots, and each slot has one owner. This is enough to balance a hundred members.
 const SLOTS: u16 = 4096;
 
 fn slot(root: u64) -> u16 {
@@ -128,7 +128,7 @@ fn weight(name: &str, root: u64) -> u64 {
 }
 
 impl Ring {
-    /// Whether a process takes part.
+    /// Whether a process is in the ring.
     #[must_use]
     pub fn has(&self, id: &Id) -> bool {
         self.members.get(&id.name) == Some(&id.incarnation)
@@ -153,27 +153,27 @@ impl Ring {
         })
     }
 
-    /// Whether nobody has ever left.
+    /// Whether no process has ever left or been replaced.
     #[must_use]
     pub fn is_first(&self) -> bool {
         self.version == self.members.len() as u64
     }
 
-    /// Who decides on the counters of a root. When a member comes or goes only its own roots change hands.
+    /// The owner of a shard key, by rendezvous hashing (highest random weight). A join or leave moves only that member's keys.
     #[must_use]
     pub fn owner(&self, root: u64) -> Option<&str> {
         let names = self.members.keys().map(String::as_str);
         names.max_by_key(|name| weight(name, root))
     }
 
-    /// Whether this member does: of many members that is known sooner than who.
+    /// Whether `name` is the owner. Faster than `owner` in a large ring, since it stops at the first higher weight.
     fn owns(&self, name: &str, root: u64) -> bool {
         let own = weight(name, root);
         let mut others = self.members.keys().filter(|other| *other != name);
         self.members.contains_key(name) && others.all(|other| weight(other, root) < own)
     }
 
-    /// Who decides on them next if this member goes; none where it does not decide now.
+    /// The member that takes over a shard key if `owner` leaves. `None` if `owner` does not own it.
     #[must_use]
     pub fn next_after(&self, owner: &str, root: u64) -> Option<&str> {
         let owns = self.owner(root) == Some(owner);
@@ -182,7 +182,7 @@ impl Ring {
         others.max_by_key(|name| weight(name, root))
     }
 
-    /// Applies a change; whether there was one.
+    /// Applies a command. Returns whether the ring changed.
     pub fn apply(&mut self, command: Command) -> bool {
         let changed = match command {
             Command::Join { id, replaces } => {

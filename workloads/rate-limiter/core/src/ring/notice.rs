@@ -1,4 +1,4 @@
-//! What members tell each other, and want no answer to. It may be lost.
+//! One-way messages between members, and their encoding. They may be lost.
 
 use super::message::{put_ring, ring};
 use super::{Id, Question, Ring, Vouched, message};
@@ -7,39 +7,38 @@ use crate::gossip::{News, Told};
 use crate::lease::Plea;
 use crate::{Amount, Lent};
 
-/// What comes from another member.
+/// A message from another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Something that is to be answered.
+    /// Needs a response.
     Question(Question),
-    /// Something that is not.
+    /// Needs no response.
     Notice(Notice),
 }
 
-/// What a member tells another.
+/// A one-way message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// One who wants to decide alone, to the owner of a counter; with his name.
+    /// A lease request to a counter's owner, with the sender's name.
     Plea(String, Plea),
-    /// The answer of the owner.
+    /// The owner grants a lease.
     Lent {
-        /// The loan's.
+        /// The lease's number.
         number: u64,
-        /// Which counter.
+        /// The counter's key.
         key: u128,
-        /// What is lent.
+        /// The grant.
         lent: Lent,
     },
-    /// What a member let through.
+    /// The sender's recent usage.
     News(News),
-    /// Counters that are the other's from now on, as [`crate::Counters::take_over`] reads them.
+    /// A chunk of handed-over or replicated counters, for [`crate::Counters::take_over`].
     Moved(Vec<u8>),
-    /// A process decides by this version of the ring from now on, or by a later one; and what it vouches for, of the counters
-    /// that it sent before.
+    /// The process now decides by this ring version or a later one. The receipt covers the counters that it sent before.
     Follows(Id, u64, Vouched),
-    /// The ring that a member goes by, to one who goes by an earlier one.
+    /// The sender's ring, for a member that has an older one.
     Ring(Ring),
-    /// What was set aside for this request is free again.
+    /// Releases the reservation with this number.
     Release(u64),
 }
 
@@ -53,10 +52,10 @@ const RING: u8 = 7;
 const RELEASE: u8 = 8;
 
 impl Message {
-    /// Reads what another member sent.
+    /// Decodes a request or a notification.
     ///
     /// # Errors
-    /// When it is none.
+    /// The bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         match bytes.first() {
             Some(&message::KIND) => Question::decode(bytes).map(Self::Question),
@@ -66,7 +65,7 @@ impl Message {
 }
 
 impl Notice {
-    /// As it is sent.
+    /// Encodes the notification.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();

@@ -1,4 +1,4 @@
-//! One member's right to decide: see the ring's module for why no two have it.
+//! The ownership lease: when a member may decide on its counters. [`crate::ring`] explains why owners never overlap.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
@@ -8,26 +8,26 @@ use std::time::Duration;
 use super::{Id, Ring};
 use crate::planted::planted;
 
-/// For how long a member decides after it asked for the ring.
+/// How long a member may decide after it starts a read of the ring.
 pub const LEASE: Duration = Duration::from_millis(1500);
-/// How long who gets a counter leaves it to the one before, on a clock that runs up to 5 % faster than that one's.
+/// How long a new owner waits for the old one. It covers the lease on a clock that runs up to 5 % faster.
 pub const LAPSE: Duration = Duration::from_millis(1580);
 
-/// The rings that a member has seen of late. Times are its own, since it began.
+/// A member's lease and the rings that it saw recently. Times are on its own monotonic clock.
 #[derive(Clone, Debug)]
 pub struct Seat {
     id: Id,
     lapse: Duration,
-    /// The newest last, each with when it was seen first; no version between them was missed.
+    /// Consecutive ring versions, newest last, each with the time it was first seen.
     rings: VecDeque<(Arc<Ring>, Duration)>,
-    /// When it asked for the newest, at the latest.
+    /// When the latest successful read of the ring started.
     asked: Duration,
-    /// The versions that others have said they go by, and by no earlier one any more.
+    /// The ring version that each peer has acknowledged. It no longer decides by an earlier one.
     others: BTreeMap<Id, u64>,
 }
 
 impl Seat {
-    /// Of a process that has seen nothing.
+    /// Creates the state of a process that has seen no ring.
     #[must_use]
     pub fn new(id: Id) -> Self {
         Self {
@@ -43,7 +43,7 @@ impl Seat {
         }
     }
 
-    /// Who it is.
+    /// This process.
     #[must_use]
     pub fn id(&self) -> &Id {
         &self.id
@@ -55,14 +55,14 @@ impl Seat {
         self.rings.back().map(|(ring, _)| ring)
     }
 
-    /// Whether it saw another ring first so long ago at most.
+    /// Whether the newest ring was first seen less than `time` ago.
     #[must_use]
     pub fn changed_within(&self, now: Duration, time: Duration) -> bool {
         let newest = self.rings.back();
         newest.is_some_and(|(_, since)| now < *since + time)
     }
 
-    /// Whether a ring tells it anything new; that there is still no other one only the group does.
+    /// Whether `on_ring` would use this ring. A first or unchanged ring counts only if it was read from the Raft group.
     #[must_use]
     pub fn can_learn(&self, ring: &Ring, is_of_group: bool) -> bool {
         match self.ring().map(|own| own.version.cmp(&ring.version)) {
@@ -72,8 +72,7 @@ impl Seat {
         }
     }
 
-    /// Takes in what a linearizable read of the group showed that began at `asked`; or, without that, what another member goes
-    /// by, which makes the right to decide no longer.
+    /// Applies a ring. A linearizable read that began at `read_started` renews the lease; a ring from a peer (`None`) does not.
     pub fn learn(&mut self, ring: Ring, asked: Option<Duration>, now: Duration) {
         if !self.can_learn(&ring, asked.is_some()) {
             return;
@@ -86,7 +85,7 @@ impl Seat {
         };
         self.asked = self.asked.max(from);
         if known != Some(ring.version) {
-            // Somebody else may have had anything under a version that was missed.
+            // Under a missed version, any counter may have had another owner.
             if known != ring.version.checked_sub(1) {
                 self.rings.clear();
             }
@@ -104,21 +103,20 @@ impl Seat {
         self.others = others.collect();
     }
 
-    /// Another process decides by this version of the ring from now on, or by a later one. What it had by an earlier one has
-    /// come before.
+    /// Records that a peer now decides by `version` or later. The counters that it handed over have already arrived.
     pub fn hear(&mut self, id: Id, version: u64) {
         let known = self.others.entry(id).or_default();
         *known = version.max(*known);
     }
 
-    /// Whether it answers who names this version of the ring. Any other one must learn first which of both is newer.
+    /// Whether this member serves requests for this ring version. On a mismatch, both sides first move to the newer ring.
     #[must_use]
     pub fn goes_by(&self, version: u64) -> bool {
         let own = self.ring().map(|ring| ring.version);
         own == Some(version) || own.is_some() && planted!(AnswersByAnyRing)
     }
 
-    /// Whether it may decide on the counters of a root.
+    /// Whether this member may now decide on the counters of a shard key.
     #[must_use]
     pub fn decides(&self, root: u64, now: Duration) -> bool {
         let Some(ring) = self.ring() else {
@@ -132,13 +130,13 @@ impl Seat {
         is_owner && now < self.asked + LEASE && self.is_over(now, has_stopped)
     }
 
-    /// The same, if it may do so until then whatever happens.
+    /// Like `may_decide`, but the lease must also last until `until`.
     #[must_use]
     pub fn decides_until(&self, root: u64, now: Duration, until: Duration) -> bool {
         self.decides(root, now) && until < self.asked + LEASE
     }
 
-    /// Whether it takes part, and nothing changes hands.
+    /// Whether this member is in the ring, holds the lease, and has no takeover in progress.
     #[must_use]
     pub fn is_settled(&self, now: Duration) -> bool {
         let takes_part = self.ring().is_some_and(|ring| ring.has(&self.id));
@@ -146,8 +144,8 @@ impl Seat {
         takes_part && now < self.asked + LEASE && self.is_over(now, have_stopped)
     }
 
-    /// Whether to take part now. Who is new to others that decide looks on until it knows all who may, so that they need not stop
-    /// for it; whoever was there before it under its name decides no more.
+    /// Whether to propose a join now. A new member of a running cluster first observes the ring until it knows every possible
+    /// old owner, so that its join causes no pause. A restarted member joins at once, since its predecessor has stopped.
     #[must_use]
     pub fn may_join(&self, now: Duration) -> bool {
         let knows_all = |(ring, since): &(Arc<Ring>, Duration)| {
@@ -157,8 +155,8 @@ impl Seat {
         self.rings.front().is_some_and(knows_all)
     }
 
-    /// Whether a process decides by no ring before this version, and has handed over what it had. Whoever goes by a ring that
-    /// is newer than this member's gave it to the owners by that one.
+    /// Whether a process has acknowledged `version` and handed its counters over. An acknowledgement of a ring newer than
+    /// ours does not count: those counters went to that ring's owners.
     fn follows(&self, id: &Id, version: u64) -> bool {
         let newest = self.ring().map_or(0, |ring| ring.version);
         let heard = self.others.get(id);
@@ -170,7 +168,7 @@ impl Seat {
         ids.all(|id| self.follows(&id, version))
     }
 
-    /// Whether nobody decides by a ring before the newest: where that may not have lapsed yet, those have stopped who did.
+    /// Whether no member still decides by an older ring: for each, the takeover delay has passed or `have_stopped` holds.
     fn is_over(&self, now: Duration, have_stopped: impl Fn(&Ring, u64) -> bool) -> bool {
         if planted!(BeginsAtOnce) {
             return true;
@@ -183,7 +181,7 @@ impl Seat {
                 _ => next = Some(*since),
             }
         }
-        // Of what was before the first this much is known: if nobody has ever left, nobody else was there.
+        // Rings before the first one seen are unknown. But if no member ever left, they had no other members.
         self.rings.front().is_some_and(|(first, since)| {
             let all_follow = || first.is_first() && self.all_follow(first, first.version);
             *since + self.lapse <= now || all_follow()
@@ -206,26 +204,26 @@ mod tests {
     enum Event {
         /// Milliseconds pass.
         Pass(u64),
-        /// A member begins to read the ring, or gets the answer: what there is now, or what there was when it asked.
+        /// A member starts a read of the ring, or completes it with the current ring or the one at the start.
         Read(usize, bool),
-        /// It joins or leaves, by whomever that was proposed.
+        /// A join or leave is committed.
         Join(usize),
         Leave(usize),
-        /// It is another process from now on.
+        /// The member restarts as a new process.
         Restart(usize),
-        /// It tells another by which ring it goes, or shows it.
+        /// One member acknowledges its ring version to another, or sends it the ring.
         Tell(usize, usize),
         Show(usize, usize),
     }
 
-    /// What a member is in a world with one true time, in microseconds.
+    /// A member in a model with one true time, in microseconds.
     struct Member {
         seat: Seat,
         /// Its clock runs so many percent fast.
         fast: u64,
         /// The true time of its start.
         began: u64,
-        /// Since when it reads, and what there was then.
+        /// The start time of a read in progress, and the ring at that time.
         reading: Option<(Duration, Ring)>,
     }
 
@@ -260,7 +258,7 @@ mod tests {
         prop::collection::vec(event, 1..600)
     }
 
-    /// Whether two members ever decide on one root at a time, and how often one did.
+    /// Returns whether two members ever own one shard key at once, and how often exactly one did.
     fn run(events: &[Event], lapse: Duration) -> (bool, usize) {
         let (mut time, mut ring) = (0, Ring::default());
         let mut members: Vec<_> = (0..MEMBERS).map(|it| member(it, 1, 0, lapse)).collect();
@@ -330,7 +328,7 @@ mod tests {
         }
     }
 
-    /// The same world sees the mistake that it is there to see, and members do decide in it.
+    /// Checks that the model catches the bug it is meant to catch, and that members do decide in it.
     #[test]
     fn who_does_not_wait_for_the_one_before_is_found_out() {
         let mut runner = proptest::test_runner::TestRunner::deterministic();

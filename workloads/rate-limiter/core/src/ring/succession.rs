@@ -1,33 +1,33 @@
-//! What a change of the ring means for the counters that a member has.
+//! Ring changes: which of a member's counters go to which recipients.
 
 use super::{Id, Ring};
 
-/// Whether all members have a counter, and each decides by it: the last bit of its key says so.
+/// Whether every member keeps its own copy of the counter. This is the key's lowest bit.
 #[must_use]
 pub fn is_everybodys(key: u128) -> bool {
     key & 1 == 1
 }
 
-/// Whether it counts for so long that its owner tells another of it: the bit before the last one says so.
+/// Whether the owner replicates the counter to its successor: a long window (second-lowest bit) without gossip.
 #[must_use]
 pub fn outlives_its_owner(key: u128) -> bool {
     key & 3 == 2
 }
 
-/// A change, as one member sees it.
+/// A ring change, from one member's point of view.
 #[derive(Clone, Debug)]
 pub struct Succession {
     own: String,
-    /// By which its counters were its own.
+    /// The ring under which this member owned its counters.
     before: Ring,
     after: Ring,
-    /// Who was there and still is.
+    /// The processes that are in both rings.
     staying: Ring,
     joining: Vec<String>,
 }
 
 impl Succession {
-    /// From the last ring that the member went by.
+    /// The change from the last ring that the member used.
     #[must_use]
     pub fn new(id: &Id, before: &Ring, after: &Ring) -> Self {
         let (mut staying, mut joining) = (Ring::default(), Vec::new());
@@ -52,8 +52,7 @@ impl Succession {
         }
     }
 
-    /// To the first ring of a process that begins with what an earlier one under its name had: whatever is another's now goes to
-    /// that one.
+    /// The first ring of a process that restored a checkpoint. Each restored counter goes to its current owner.
     #[must_use]
     pub fn returning(id: &Id, after: &Ring) -> Self {
         let members = [(id.name.clone(), id.incarnation)].into();
@@ -69,24 +68,24 @@ impl Succession {
         }
     }
 
-    /// By which its counters were its own.
+    /// The ring under which this member owned its counters.
     pub(super) fn before(&self) -> &Ring {
         &self.before
     }
 
-    /// The names of those who are new.
+    /// The names of the processes that joined.
     pub fn joining(&self) -> impl Iterator<Item = &str> {
         self.joining.iter().map(String::as_str)
     }
 
-    /// What it changes to.
+    /// The new ring.
     #[must_use]
     pub fn after(&self) -> &Ring {
         &self.after
     }
 
-    /// Who is to have a counter of this member's: of one that all have, those who are new, from one member only. What an owner
-    /// told before he died his next process has back.
+    /// The members to send a counter to. A gossip counter goes to all joining members, from exactly one sender. A replica goes
+    /// back to the restarted process of its crashed owner.
     #[must_use]
     pub fn heirs(&self, key: u128, root: u64) -> Vec<&str> {
         let is_own = |ring: &Ring| ring.owner(root) == Some(&self.own);
@@ -140,8 +139,7 @@ mod tests {
             let of = |name: &str| vec![name.to_owned(); usize::from(moves)];
             assert_eq!(heirs(&all, &two, 2, root), of(next));
             assert_eq!(heirs(&two, &again, 2, root), of("a-2"));
-            // Who is replaced at once has no time to hand anything over, and the others have nothing of his but what they
-            // were told.
+            // A process that is replaced directly hands nothing over. Only its replicated counters survive.
             assert_eq!(heirs(&all, &again, 4, root), [""; 0]);
             assert_eq!(heirs(&all, &again, 2, root), of("a-2"));
             assert_eq!(heirs(&all, &two, 3, root), [""; 0]);

@@ -1,4 +1,4 @@
-//! Where to look for rules: each stands in one place only, at that of its conditions which the fewest others share.
+//! An inverted index from descriptor entries to candidate rules. Each rule is indexed once, under its most selective term.
 
 use std::hash::Hash;
 
@@ -7,25 +7,25 @@ use ipnet::IpNet;
 
 use super::{Map, Rule, Test, subnet};
 
-/// The places, by key.
+/// The rules of one domain, by descriptor key.
 #[derive(Debug, Default)]
 pub struct Index {
     keys: Map<String, Key>,
-    /// Those that hold whatever is asked.
+    /// Rules without conditions or keys, which always match.
     always: Vec<usize>,
 }
 
 #[derive(Debug, Default)]
 struct Key {
-    /// Where it is there, whatever its value is.
+    /// Rules that need the key, with any value.
     any: Vec<usize>,
     is: Map<String, Vec<usize>>,
-    /// By their length: as many look-ups as there are lengths.
+    /// Grouped by prefix length: a search takes one lookup per distinct length.
     begins: Vec<(usize, Map<String, Vec<usize>>)>,
     within: Vec<(u8, Map<IpNet, Vec<usize>>)>,
 }
 
-/// A place where a rule can stand: of a key, and of what its value must be.
+/// An index term: a key and a condition on its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Place<'r> {
     Any(&'r str),
@@ -77,7 +77,7 @@ impl Index {
         rules.push(at);
     }
 
-    /// Adds the rules that may hold, some perhaps twice. Those that it leaves out do not.
+    /// Appends every rule that may match, possibly more than once.
     pub fn find(&self, entries: &[(&str, &str)], found: &mut Vec<usize>) {
         found.extend(&self.always);
         for (name, value) in entries {

@@ -1,4 +1,4 @@
-//! Which counters a request touches. Rules are compiled to an index, so that those which do not hold cost nothing.
+//! Rule matching: maps descriptors to claims on counters. Rules are indexed, so those that do not match cost nothing.
 
 mod index;
 #[cfg(test)]
@@ -17,23 +17,23 @@ use crate::{Act, Claim, Micros, OnPartition, Quota, Sharing};
 
 use index::Index;
 
-/// By words of the rules, which nobody sends us to make the map slow.
+/// Keys come from the rules, not from clients, so a fixed hash seed is safe.
 type Map<K, V> = HashMap<K, V, FixedState>;
 
-/// Who is limited, and how.
+/// A rate limit rule: which descriptors it matches, and the limit that applies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
-    /// No other rule has it.
+    /// The rule's unique name.
     pub name: String,
-    /// The only domain in which it holds; without one it holds in all, and counts them together.
+    /// The domain that the rule applies to. Without one, it applies to all domains with shared counters.
     pub domain: Option<String>,
-    /// What must be so for it to hold.
+    /// The conditions, all of which must match.
     pub when: Vec<Condition>,
-    /// The keys whose values have a counter for each combination. Where one of them is missing the rule does not hold.
+    /// Descriptor keys. Each combination of their values has its own counter. The rule matches only if all are present.
     pub by: Vec<String>,
-    /// Of one of them, which addresses are one value.
+    /// Groups the addresses of one `by` key by network.
     pub by_network: Option<Network>,
-    /// What it does.
+    /// The limit and whether it is enforced.
     pub effect: Effect,
     /// Whether charges are recorded even when the request is refused. See [`crate::Overdraft`].
     pub overdraft: bool,
@@ -41,9 +41,9 @@ pub struct Rule {
     pub original_limit: Option<OriginalLimit>,
     /// The names of rules that do not apply where this one does. A shadow rule replaces only shadow rules.
     pub replaces: Vec<String>,
-    /// How members keep it together.
+    /// How members share the limit.
     pub sharing: Sharing,
-    /// What is said while the owner of a counter cannot be asked.
+    /// The behaviour while a counter's owner is unreachable.
     pub on_partition: OnPartition,
 }
 
@@ -63,76 +63,76 @@ pub struct OriginalLimit {
 /// The claims of a whole request. A counter that several descriptors match is charged once, with the largest of their costs.
 #[derive(Debug, Default)]
 pub struct RequestClaims {
-    /// One claim per counter and act, attributed to the first descriptor that matched.
+    /// One claim per counter and action, attributed to the first descriptor that matched.
     pub claims: Vec<Claim>,
     /// The further matches, as the index of the descriptor and the index in `claims`.
     pub duplicates: Vec<(usize, usize)>,
 }
 
-/// Which addresses are counted together.
+/// Groups addresses by network prefix, so that a network shares one counter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// The key whose values they are.
+    /// The descriptor key whose values are addresses.
     pub key: String,
-    /// Those of IPv4 that begin with so many equal bits.
+    /// The IPv4 prefix length.
     pub ipv4: u8,
-    /// The same, of IPv6.
+    /// The IPv6 prefix length.
     pub ipv6: u8,
 }
 
 /// What a rule does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It refuses what is over the limit.
+    /// Refuses requests that are over limit.
     Limit(Quota),
-    /// It counts, and never refuses.
+    /// Shadow mode: counts but never refuses.
     Shadow(Quota),
-    /// Nothing: it is there for what it replaces.
+    /// Sets no limit. The rule exists to replace others.
     Unlimited,
 }
 
-/// Something about the value of a key.
+/// A condition on a descriptor entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// Which.
+    /// The entry's key.
     pub key: String,
-    /// What must be so of one of its values.
+    /// Must match at least one value of the key.
     pub test: Test,
 }
 
-/// What must be so of a value.
+/// Matches a descriptor value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Test {
-    /// It is this one.
+    /// The value equals this string.
     Is(String),
-    /// It begins so.
+    /// The value starts with this string.
     Begins(String),
-    /// It is an address or a subnet within this network.
+    /// The value is an address or a subnet within this network.
     Within(IpNet),
 }
 
-/// A part of a request.
+/// A rate limit descriptor, as in Envoy, with its domain and hits.
 #[derive(Clone, Copy, Debug)]
 pub struct Ask<'a> {
-    /// Whose rules hold.
+    /// Selects the rules.
     pub domain: &'a str,
     /// Keys and values.
     pub entries: &'a [(&'a str, &'a str)],
-    /// How many requests it counts for.
+    /// The number of hits.
     pub cost: u32,
-    /// What is done with them.
+    /// Whether the hits are consumed or refunded.
     pub act: Act,
-    /// A limit of its own, in place of all rules.
+    /// A limit sent with the request. It applies instead of all rules.
     pub own: Option<Quota>,
 }
 
-/// All rules.
+/// A compiled rule set.
 #[derive(Debug)]
 pub struct Rules {
     rules: Vec<Compiled>,
     of_domains: Map<String, Index>,
     of_all: Index,
-    /// Of limits that requests bring.
+    /// The key prefix for limit overrides.
     own: SipHasher13,
     roots: SipHasher13,
 }
@@ -145,12 +145,12 @@ struct Compiled {
     hasher: SipHasher13,
 }
 
-/// Counters of longer windows are kept through a restart of everything.
+/// Counters of windows longer than this are replicated and checkpointed.
 pub(crate) const LONG: Micros = 3_600_000_000;
 
-/// No text has this byte, so that `ab` and `c` are not `a` and `bc`.
+/// Terminates a hashed string. It never occurs in UTF-8, so `ab`, `c` differs from `a`, `bc`.
 const END: u8 = 0xff;
-/// Nor this one: no value is taken for a network.
+/// Precedes a hashed network. It never occurs in UTF-8, so no string collides with a network.
 const NETWORK: u8 = 0xfe;
 
 fn text(hasher: &mut SipHasher13, text: &str) {
@@ -159,7 +159,7 @@ fn text(hasher: &mut SipHasher13, text: &str) {
 }
 
 impl Rules {
-    /// Compiles them. Who does not know the secret finds no two requests that share a counter.
+    /// Compiles the rules. Without `secret`, a client cannot construct colliding counter keys.
     #[must_use]
     pub fn new(rules: Vec<Rule>, secret: (u64, u64)) -> Self {
         let blank = SipHasher13::new_with_keys(secret.0, secret.1);
@@ -182,7 +182,7 @@ impl Rules {
             }
         });
         let mut own = blank;
-        // The name of no rule.
+        // No rule has an empty name.
         text(&mut own, "");
         Self {
             rules: compiled.collect(),
@@ -193,25 +193,25 @@ impl Rules {
         }
     }
 
-    /// How many there are.
+    /// The number of rules.
     #[must_use]
     pub fn len(&self) -> usize {
         self.rules.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no rules.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
 
-    /// A rule by its number, which is its place in what was given.
+    /// A rule by its index in the list given to `new`.
     #[must_use]
     pub fn get(&self, number: usize) -> Option<&Rule> {
         self.rules.get(number).map(|compiled| &compiled.rule)
     }
 
-    /// What they are called, in their order.
+    /// The rule names, in order.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.rules
             .iter()
@@ -242,7 +242,7 @@ impl Rules {
         request
     }
 
-    /// Adds what this part of a request, the one of number `at`, would have of each counter that it touches.
+    /// Appends a claim for each counter that a descriptor matches. `at` is the descriptor's index in the request.
     pub fn claim(&self, at: usize, ask: &Ask<'_>, claims: &mut Vec<Claim>) {
         if let Some(quota) = ask.own {
             let mut hasher = self.own;
@@ -279,7 +279,7 @@ impl Rules {
         }));
     }
 
-    /// Of its first key and that one's value: so a tenant, his users and what these ask for have one owner.
+    /// Hashes the rule's first `by` key and its value, so that a tenant's counters and those of its users share an owner.
     fn root(&self, rule: &Rule, entries: &[(&str, &str)]) -> u64 {
         let mut hasher = self.roots;
         if let Some(key) = rule.by.first() {
@@ -289,7 +289,7 @@ impl Rules {
         hasher.finish128().as_u128() as u64
     }
 
-    /// The rules that hold, in their order.
+    /// The indexes of the matching rules that are not replaced, in order.
     fn holding(&self, domain: &str, entries: &[(&str, &str)]) -> Vec<usize> {
         let mut found = Vec::new();
         self.of_all.find(entries, &mut found);
@@ -309,7 +309,7 @@ impl Rules {
     }
 }
 
-/// Of each rule the numbers of those that it replaces.
+/// For each rule, the indexes of the rules that it replaces.
 fn replaced(rules: &[Rule]) -> Vec<Vec<usize>> {
     let names = rules.iter().map(|rule| rule.name.as_str());
     let numbers: Map<&str, usize> = names.zip(0..).collect();
@@ -324,7 +324,7 @@ fn replaced(rules: &[Rule]) -> Vec<Vec<usize>> {
     rules.iter().map(of_rule).collect()
 }
 
-/// Where to find the rules of all domains, and those of each.
+/// Builds the index of rules without a domain, and one index per domain.
 fn indexes(rules: &[Rule]) -> (Index, Map<String, Index>) {
     let mut domains = Map::<Option<&str>, Vec<(usize, &Rule)>>::default();
     for (at, rule) in rules.iter().enumerate() {
@@ -349,7 +349,7 @@ fn claim(
     Claim {
         ask: at,
         rule,
-        // The last bit says whether all members have the counter, and the one before whether its window is long.
+        // The lowest bit marks a gossip counter, and the next one a long window.
         key: (hasher.finish128().as_u128() & !3) | (u128::from(is_long) << 1),
         root,
         quota,
@@ -369,7 +369,7 @@ fn value<'a>(entries: &[(&str, &'a str)], key: &str) -> Option<&'a str> {
 }
 
 impl Rule {
-    /// Takes in what a value is counted as.
+    /// Hashes a value, or its network if `by_network` applies.
     fn count_by(&self, key: &str, value: &str, hasher: &mut SipHasher13) {
         let by_network = self.by_network.as_ref().filter(|it| it.key == key);
         match by_network.and_then(|it| it.of(value)) {

@@ -1,4 +1,4 @@
-//! What rules mean, and that the index finds what a look at each of them would.
+//! Tests of rule matching and counter keys, and of the index against a linear scan.
 
 use proptest::prelude::*;
 
@@ -141,7 +141,7 @@ fn each_combination_of_values_has_a_counter() {
     assert_eq!(one, key(&rules, &[("b", "yz"), ("c", "?"), ("a", "x")]));
     assert_ne!(one, key(&rules, &[("a", "xy"), ("b", "z")]));
     assert_ne!(one, key(&rules, &[("a", "yz"), ("b", "x")]));
-    // Rules that are read anew keep the counters of those that did not change.
+    // Reloading the rules keeps the counters of unchanged ones.
     assert_eq!(one, key(&of(5, (1, 2)), &[("a", "x"), ("b", "yz")]));
     assert_ne!(one, key(&of(6, (1, 2)), &[("a", "x"), ("b", "yz")]));
     assert_ne!(one, key(&of(5, (1, 3)), &[("a", "x"), ("b", "yz")]));

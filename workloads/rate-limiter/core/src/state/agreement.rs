@@ -1,24 +1,24 @@
-//! Holds a counter against its reference, on the same requests at the same times.
+//! Test harness that compares an algorithm with a naive reference implementation on the same requests.
 
 use proptest::prelude::*;
 
 use super::{Room, State};
 use crate::{Algorithm, Micros, Quota, Unit, Window};
 
-/// The beginning of every window up to a day.
+/// A boundary of every window up to a day long.
 pub const NOW: Micros = 20_000 * 86_400 * 1_000_000;
 
-/// An algorithm in its plainest form, whatever it costs.
+/// The simplest implementation of an algorithm, regardless of cost.
 pub trait Reference {
     fn new(quota: Quota) -> Self;
-    /// Whether so many may go on; then they do.
+    /// Whether `cost` hits are allowed. If so, consumes them.
     fn admits(&mut self, now: Micros, cost: u32) -> bool;
 }
 
 /// A request.
 #[derive(Clone, Copy, Debug)]
 pub struct Step {
-    /// So long after the one before.
+    /// The time since the previous request.
     pub after: Micros,
     pub cost: u32,
 }
@@ -51,7 +51,7 @@ pub fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..120)
 }
 
-/// Both say the same of every request; and how long it has to wait, and when all is as new, is true to the microsecond.
+/// Asserts that both give the same verdicts, and that retry and reset times are exact to the microsecond.
 pub fn check<R: Reference>(quota: Quota, steps: &[Step]) {
     let (mut reference, mut state) = (R::new(quota), State::new(quota.algorithm));
     let (mut room, mut now) = (Room::new(usize::MAX), NOW);

@@ -1,4 +1,4 @@
-//! A bucket that is refilled evenly, and one that runs out evenly: the same line of requests, seen from either end (GCRA).
+//! Token bucket and leaky bucket, both implemented as GCRA (the generic cell rate algorithm).
 //!
 //! The limit can be edited while a bucket is in use, and the usage is kept. A higher refill rate applies from the next access. A
 //! lower one applies once the usage fits the new burst: otherwise lowering 1,000,000 an hour to 10 could block a client for years.
@@ -7,22 +7,22 @@ use super::{Count, Room};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 
-/// A line in which each request takes its part of the window. Packed, or a counter would be longer than a line of the cache.
+/// The GCRA state. Packed, so that a counter fits one cache line.
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(C, packed(8))]
 pub(crate) struct Bucket {
-    /// When it ends, in microseconds times the limit: so no part is ever rounded.
+    /// The theoretical arrival time (TAT), in microseconds times `rate`. The scaling avoids all rounding.
     ends: u128,
     /// The limit at which it drains. After an edit this may be higher than the quota's.
     pace: u32,
 }
 
-/// How far the line moves on in a microsecond.
+/// Scaled time units per microsecond.
 fn pace(quota: &Quota) -> u32 {
     quota.limit.max(1)
 }
 
-/// What one request takes of it.
+/// The emission interval of one hit, in scaled time units.
 fn each(quota: &Quota) -> u128 {
     quota.length().into()
 }
@@ -32,7 +32,7 @@ fn rounded(micros: u128) -> Micros {
 }
 
 impl Bucket {
-    /// For another clock.
+    /// Encodes the state relative to `now`, for a member with another clock.
     pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
         out.extend(self.ahead(now).to_be_bytes());
         out.extend(self.pace.to_be_bytes());
@@ -75,7 +75,7 @@ impl Bucket {
         rounded(usage.div_ceil(self.pace.max(1).into()))
     }
 
-    /// How long until the line that there is now has gone on.
+    /// The leaky bucket's delay: how long the current usage takes to drain.
     pub fn delay(&self, quota: &Quota, now: Micros) -> Micros {
         rounded(self.ahead(now).div_ceil(pace(quota).into()))
     }
@@ -90,7 +90,7 @@ impl Count for Bucket {
 
     fn free(&self, quota: &Quota, now: Micros) -> u32 {
         let most = u128::from(quota.most()) * each(quota);
-        // No more than `most`, which is one.
+        // At most `most`, which is a `u32`.
         (most.saturating_sub(self.ahead(now)) / each(quota)) as u32
     }
 
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
     use crate::Algorithm;
 
-    /// Tokens that are put back, in parts of which a window has as many as microseconds.
+    /// A classic token bucket. One token has as many parts as the window has microseconds.
     struct Tokens {
         quota: Quota,
         parts: u128,

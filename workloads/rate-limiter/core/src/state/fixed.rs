@@ -1,10 +1,10 @@
-//! As many as the limit in each window of the calendar.
+//! Fixed window counter, aligned to the calendar.
 
 use super::{Count, ON_THE_WAY, Room};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 
-/// The window that it is.
+/// The current window's end and usage.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Fixed {
     ends: Micros,
@@ -12,7 +12,7 @@ pub(crate) struct Fixed {
 }
 
 impl Fixed {
-    /// For another clock: the window ends when it does here, whatever that one's calendar says.
+    /// Encodes the state relative to `now`. The window keeps its end, whatever the recipient's clock says.
     pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
         out.extend(self.ends.saturating_sub(now).to_be_bytes());
         out.extend(self.used.to_be_bytes());
@@ -33,7 +33,7 @@ impl Fixed {
         }
     }
 
-    /// Two tell of the same requests: what either knows more of counts, in the later window.
+    /// Merges two copies of one counter: the later window wins, and within one window the higher usage.
     pub fn join(&mut self, other: Self) {
         if self.ends.abs_diff(other.ends) < ON_THE_WAY {
             self.used = self.used.max(other.used);
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
     use crate::Algorithm;
 
-    /// All that ever went on.
+    /// Reference implementation that keeps every allowed request.
     struct Everything {
         quota: Quota,
         taken: Vec<(Micros, u32)>,

@@ -1,4 +1,4 @@
-//! Never more than the limit in any window: each request is remembered for as long as one lasts.
+//! Sliding log: stores each request for one window, so that no window ever exceeds the limit.
 
 use std::collections::VecDeque;
 
@@ -6,7 +6,7 @@ use super::Count;
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 
-/// What all logs together may remember.
+/// The budget of entries that all sliding logs share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
     used: usize,
@@ -23,7 +23,7 @@ impl Room {
     }
 }
 
-/// What went on, and when.
+/// The time and cost of each allowed request, oldest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
     taken: VecDeque<(Micros, u32)>,
@@ -31,7 +31,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// For another clock.
+    /// Encodes the state relative to `now`, for a member with another clock.
     pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
         out.extend((self.taken.len() as u32).to_be_bytes());
         for (at, cost) in &self.taken {
@@ -40,7 +40,7 @@ impl Log {
         }
     }
 
-    /// Without room for all it counts as if all had come with the last: that admits less, never more.
+    /// Decodes a log. If it exceeds the budget, all hits are dated to the last entry, which can only refuse more.
     pub fn read(reader: &mut Reader<'_>, now: Micros, room: &mut Room) -> Result<Self, Malformed> {
         let taken = (0..reader.number()?).map(|_| {
             let at = now.saturating_sub(reader.long()?);
@@ -73,7 +73,7 @@ impl Log {
         self.taken.make_contiguous().sort_unstable();
     }
 
-    /// Two tell of the same requests: who knows of more within this time is right.
+    /// Merges two copies of one counter: the one with more usage in the last `length` wins.
     pub fn join(&mut self, mut other: Self, length: Micros, now: Micros, room: &mut Room) {
         self.forget(length, now, room);
         other.forget(length, now, room);
@@ -93,7 +93,7 @@ impl Log {
         }
     }
 
-    /// When the last request went on.
+    /// The time of the newest entry.
     pub fn last(&self) -> Option<Micros> {
         self.taken.back().map(|(at, _)| *at)
     }
@@ -107,7 +107,7 @@ impl Log {
 impl Count for Log {
     fn advance(&mut self, quota: &Quota, now: Micros, room: &mut Room) {
         self.forget(quota.length(), now, room);
-        // What a flood once needed is not kept for ever.
+        // Free the capacity left over from a burst.
         if self.taken.capacity() > 4 * (self.taken.len() + 4) {
             self.taken.shrink_to(2 * self.taken.len());
         }
@@ -138,7 +138,7 @@ impl Count for Log {
         self.used += cost;
         let is_full = room.used >= room.most;
         match self.taken.back_mut() {
-            // Without room the last ones count as if they had come now: that admits less, never more.
+            // If the budget is exhausted, move the last entry to now, which can only refuse more.
             Some((at, taken)) if *at == now || is_full => (*at, *taken) = (now, *taken + cost),
             _ => {
                 room.used += 1;
@@ -176,7 +176,7 @@ mod tests {
     use super::*;
     use crate::Algorithm;
 
-    /// All that ever went on.
+    /// Reference implementation that keeps every allowed request.
     struct Everything {
         quota: Quota,
         taken: Vec<(Micros, u32)>,

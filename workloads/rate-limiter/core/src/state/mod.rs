@@ -1,4 +1,4 @@
-//! What a counter remembers, by algorithm: a file each, with a reference of a few lines that it is held against.
+//! Counter state for each algorithm. Every algorithm has its own file, with a naive reference implementation in its tests.
 
 #[cfg(test)]
 mod agreement;
@@ -17,38 +17,38 @@ pub(crate) use log::Room;
 use crate::codec::{Malformed, Reader};
 use crate::{Algorithm, Micros, Quota};
 
-/// What one member tells another takes less than this, and windows that are compared are far longer.
+/// Window boundaries closer than this are the same window. It exceeds any message delay, and replicated windows are far longer.
 const ON_THE_WAY: Micros = 60_000_000;
 
-/// What every algorithm answers. The quota's limit and burst may change between calls; its algorithm and window do not. Time
-/// never goes back.
+/// The operations of every algorithm. The quota's limit and burst may change between calls; its algorithm and window do not.
+/// Time never goes back.
 pub(crate) trait Count {
-    /// Goes on to this moment, before anything is asked.
+    /// Advances to `now`. Call it before the other methods.
     fn advance(&mut self, quota: &Quota, now: Micros, room: &mut Room);
-    /// How many may go on now.
+    /// The hits available now.
     fn free(&self, quota: &Quota, now: Micros) -> u32;
-    /// How long until so many may; never, where it is more than may ever go on at once.
+    /// Time until `cost` hits are available. `None` if `cost` exceeds the capacity.
     fn wait(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros>;
-    /// So many go on. More than are free only where others let them through.
+    /// Consumes `cost` hits. They may exceed the remainder, for usage at other members or an overdraft.
     fn take(&mut self, quota: &Quota, now: Micros, cost: u32, room: &mut Room);
-    /// So many did not go on after all.
+    /// Returns `cost` hits.
     fn give_back(&mut self, quota: &Quota, cost: u32, room: &mut Room);
-    /// From when on it is as if nothing had ever been taken.
+    /// When the full quota is available again.
     fn fresh_at(&self, quota: &Quota) -> Micros;
 }
 
-/// What a counter remembers.
+/// The state of one counter.
 #[derive(Clone, Debug)]
 pub(crate) enum State {
     Bucket(Bucket),
     Fixed(Fixed),
     Sliding(Sliding),
-    /// Apart: it is larger than all others, and they are many.
+    /// Boxed, so that it does not enlarge every entry.
     Log(Box<Log>),
 }
 
 impl State {
-    /// Of whom nothing is known.
+    /// An unused counter.
     pub fn new(algorithm: Algorithm) -> Self {
         match algorithm {
             Algorithm::TokenBucket | Algorithm::LeakyBucket => Self::Bucket(Bucket::default()),
@@ -76,7 +76,7 @@ impl State {
         }
     }
 
-    /// How long a request has to wait so that all go on evenly.
+    /// The leaky bucket's delay. 0 for other algorithms.
     pub fn delay(&self, quota: &Quota, now: Micros) -> Micros {
         match self {
             Self::Bucket(bucket) if quota.algorithm == Algorithm::LeakyBucket => {
@@ -86,7 +86,7 @@ impl State {
         }
     }
 
-    /// Forgets everything, and gives back what room that took.
+    /// Resets the state and returns its log entries to the budget.
     pub fn release(&mut self, room: &mut Room) {
         match self {
             Self::Bucket(bucket) => *bucket = Bucket::default(),
@@ -96,19 +96,19 @@ impl State {
         }
     }
 
-    /// What two members counted of the same.
+    /// Adds usage that another member counted separately.
     pub fn add(&mut self, other: Self, now: Micros, room: &mut Room) {
         match (self, other) {
             (Self::Bucket(own), Self::Bucket(other)) => own.add(other, now),
             (Self::Fixed(own), Self::Fixed(other)) => own.add(other, now),
             (Self::Sliding(own), Self::Sliding(other)) => own.add(other),
             (Self::Log(own), Self::Log(other)) => own.add(*other, room),
-            // No two algorithms have one key.
+            // A key determines its algorithm, so this is not expected.
             (_, mut other) => other.release(room),
         }
     }
 
-    /// What two members know of the same requests, of which the other's count until `fresh_at`.
+    /// Merges another copy of the same usage, which expires at `fresh_at`. Idempotent.
     pub fn join(&mut self, other: Self, fresh_at: Micros, now: Micros, room: &mut Room) {
         match (self, other) {
             (Self::Bucket(own), Self::Bucket(other)) => own.join(other, now),
@@ -119,12 +119,12 @@ impl State {
                     own.join(*other, fresh_at.saturating_sub(last), now, room);
                 }
             }
-            // No two algorithms have one key.
+            // A key determines its algorithm, so this is not expected.
             (_, mut other) => other.release(room),
         }
     }
 
-    /// For a member with another clock: times are told as so long ago, or ahead.
+    /// Encodes the state with times relative to `now`, for a member with another clock.
     pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
         match self {
             Self::Bucket(bucket) => {
@@ -146,7 +146,7 @@ impl State {
         }
     }
 
-    /// What another member put.
+    /// Decodes what `put` wrote.
     pub fn read(reader: &mut Reader<'_>, now: Micros, room: &mut Room) -> Result<Self, Malformed> {
         Ok(match reader.byte()? {
             0 => Self::Bucket(Bucket::read(reader, now)?),

@@ -1,10 +1,10 @@
-//! A window that moves on, of two numbers.
+//! Sliding window counter: approximates a sliding window from the counts of two fixed windows.
 
 use super::{Count, ON_THE_WAY, Room};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 
-/// The window that it is, and what was in the one before. They are those of the clock of whoever counted first.
+/// The usage in the current and the previous window. The boundaries follow the clock of the first owner.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sliding {
     begins: Micros,
@@ -12,14 +12,14 @@ pub(crate) struct Sliding {
     used: u32,
 }
 
-/// From when on so many, of the window before, leave room for `free` in `limit`: how much of a window is left then.
+/// The time left in the window at which the weighted `taken` hits of the previous window have shrunk to `free`.
 fn left_when(taken: u32, free: u32, length: Micros) -> Micros {
     let left = u128::from(free) * u128::from(length) / u128::from(taken.max(1));
     left.min(length.into()) as Micros
 }
 
 impl Sliding {
-    /// For another clock: the windows go on as they began here.
+    /// Encodes the state relative to `now`. The windows keep their boundaries on the recipient's clock.
     pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
         out.extend(now.saturating_sub(self.begins).to_be_bytes());
         out.extend(self.before.to_be_bytes());
@@ -43,7 +43,7 @@ impl Sliding {
         }
     }
 
-    /// Two tell of the same requests: what either knows more of counts, in the later window.
+    /// Merges two copies of one counter: the later window wins, and within one window the higher usage.
     pub fn join(&mut self, other: Self) {
         if self.begins.abs_diff(other.begins) < ON_THE_WAY {
             self.before = self.before.max(other.before);
@@ -74,7 +74,7 @@ impl Count for Sliding {
 
     fn free(&self, quota: &Quota, now: Micros) -> u32 {
         let weight = u128::from(self.before) * u128::from(self.left(quota, now));
-        // No more than `before`.
+        // At most `previous`, which is a `u32`.
         let carried = weight.div_ceil(quota.length().into()) as u32;
         quota
             .limit
@@ -90,7 +90,7 @@ impl Count for Sliding {
         let (length, left) = (quota.length(), self.left(quota, now));
         Some(match free.checked_sub(self.used) {
             Some(free) => left - left_when(self.before, free, length),
-            // What is too much now is what was before, from the next window on.
+            // The current usage alone is too high. It starts to decay in the next window.
             None => left.saturating_add(length - left_when(self.used, free, length)),
         })
     }
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
     use crate::Algorithm;
 
-    /// All that ever went on, of which each window is counted anew.
+    /// Reference implementation that keeps every allowed request and recounts both windows.
     struct Everything {
         quota: Quota,
         taken: Vec<(Micros, u32)>,

@@ -1,4 +1,4 @@
-//! Counters of long windows outlive their owner: he tells who has them next if he dies.
+//! Replicates long-window counters to their successors, so that they survive a crash of the owner.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ use tokio::time::sleep;
 
 use super::{Peers, lock};
 
-/// How long there is between two times.
+/// The time between replication passes.
 const REST: Duration = Duration::from_secs(1);
 
-/// Tells them now and then, for ever.
+/// Replicates periodically, forever.
 pub async fn copy(peers: Arc<Peers>) {
-    // By another ring others have them next.
+    // A new ring has other successors, which need a full sync.
     let mut told = None;
     loop {
         let ring = lock(&peers.seat).ring().cloned();
@@ -28,7 +28,7 @@ pub async fn copy(peers: Arc<Peers>) {
 }
 
 impl Peers {
-    /// What changed since the last time; whether it could be sent to everybody.
+    /// Sends the changed counters, or all in a full sync. Returns whether every successor was reachable.
     async fn tell_next(&self, ring: &Ring, is_again: bool) -> bool {
         let (own, mut next, mut unreached) = (self.id().name, Some(0), BTreeSet::new());
         while let Some((pieces, place)) =

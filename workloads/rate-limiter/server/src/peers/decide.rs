@@ -1,6 +1,6 @@
-//! Decides on a request together with those whose counters it touches.
+//! Decides a request in a cluster, by routing each claim to its owner, a lease or the gossip counters.
 //!
-//! Where several decide on it each sets aside what it needs, and takes it when all have: see [`Accord`].
+//! A request with several deciders uses a [`TwoPhaseReservation`].
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -14,36 +14,36 @@ use tokio::time::timeout;
 use super::line::{Found, Line};
 use super::{Peers, lock};
 
-/// Counters that are handed over have changed hands by then; those of one who died take longer, and nobody waits for them.
+/// How long a request waits for a graceful handover. Takeover after a crash is slower, and requests fall back instead.
 const CHANGE: Duration = Duration::from_millis(100);
-/// Meanwhile whoever may have them is asked so often.
+/// The retry interval during that wait.
 const AGAIN: Duration = Duration::from_millis(5);
 
-/// Some claims of a request, by their places.
+/// The claims of a request that have the same decider, by index.
 struct Part {
     by: By,
     places: Vec<usize>,
 }
 
-/// Who decides on them.
+/// Where a group of claims is decided.
 enum By {
-    /// This member, whose counters they are.
+    /// This member, as the owner.
     Owner,
-    /// Another, by this version of the ring. Of some this member has enough ahead to decide for him.
+    /// Another member, the owner under this ring version. With `has_lease`, a local lease is tried first.
     Other {
         line: Line,
         version: u64,
         has_ahead: bool,
     },
-    /// This member, by what the others told it.
+    /// This member, from gossip.
     Hearsay,
-    /// Nobody has them yet.
+    /// No owner is known yet.
     Nobody,
 }
 
 impl Peers {
-    /// Decides as the owner of the counters, by that version of the ring where another member asks; or shows the ring by which it
-    /// is not, or was not any more when it had decided.
+    /// Decides as the owner. `version` is the ring version of a forwarded request. Ownership is checked before and after
+    /// deciding; if either check fails, this returns the member's ring.
     pub(super) fn decide_as_owner(
         &self,
         claims: &[Claim],
@@ -59,7 +59,7 @@ impl Peers {
             .ok_or_else(|| self.ring())
     }
 
-    /// By this member's counters, as far as they are whole.
+    /// Decides on the local counters, applying `onPartition` to those in doubt.
     fn decide_here(&self, claims: &[Claim], purpose: Purpose) -> Decision {
         let members = self.most_members.load(Ordering::Relaxed);
         lock(&self.deeds).decide(claims, members, self.now(), |claims| {
@@ -67,7 +67,7 @@ impl Peers {
         })
     }
 
-    /// The one that it goes by.
+    /// This member's current ring.
     pub(super) fn ring(&self) -> Ring {
         let seat = lock(&self.seat);
         seat.ring()
@@ -80,13 +80,13 @@ impl Peers {
             && claims.iter().all(|claim| seat.decides(claim.root, now))
     }
 
-    /// Whose the counters of a root are.
+    /// The owner of a shard key.
     pub fn owner(&self, root: u64) -> Option<String> {
         let seat = lock(&self.seat);
         seat.ring()?.owner(root).map(str::to_owned)
     }
 
-    /// Decides on all claims of a request.
+    /// Decides all claims of a request.
     pub async fn decide(&self, claims: &[Claim], purpose: Purpose) -> Decision {
         let mut parts = self.parts(claims, |_| true);
         let purpose = match purpose {
@@ -112,7 +112,7 @@ impl Peers {
         }
     }
 
-    /// Whoever may have set something aside for a request that was refused is told so.
+    /// Releases a refused request's reservations, here and at every other owner.
     fn release(&self, request: u64, claims: &[Claim]) {
         self.ledger.release(request);
         for part in self.parts(claims, |_| true) {
@@ -122,7 +122,7 @@ impl Peers {
         }
     }
 
-    /// Some claims, by who decides on them, each part in their order.
+    /// Groups the pending claims by decider, keeping their order within each group.
     fn parts(&self, claims: &[Claim], is_open: impl Fn(usize) -> bool) -> Vec<Part> {
         let seat = lock(&self.seat);
         let mut places = BTreeMap::<(Sharing, Option<&str>), Vec<usize>>::new();
@@ -139,7 +139,7 @@ impl Peers {
         let lines = lock(&self.lines);
         let version = seat.ring().map_or(0, |ring| ring.version);
         let by = |(sharing, owner): (Sharing, Option<&str>)| match owner {
-            // Without a ring it would miss nobody, and have the whole limit.
+            // Without a ring no peer would count as partitioned, and this member would allow the whole limit.
             _ if sharing == Sharing::Gossip && seat.ring().is_some() => By::Hearsay,
             Some(name) if name == seat.id().name => By::Owner,
             Some(name) => lines.get(name).map_or(By::Nobody, |line| By::Other {
@@ -156,7 +156,7 @@ impl Peers {
         parts.collect()
     }
 
-    /// Asks all of them once. Claims on counters that are changing hands stay open, for a moment.
+    /// Sends each group to its decider once. Claims on counters that are being handed over stay pending.
     async fn ask(&self, parts: &[Part], accord: &mut Accord, claims: &[Claim], begun: Duration) {
         let purpose = accord.purpose();
         let asked = parts.iter().map(|part| async {
@@ -196,7 +196,7 @@ impl Peers {
         }
     }
 
-    /// Whether somebody will soon decide on what the one who goes by this ring does not.
+    /// Whether a rejection with ring `other` is due to a handover that is still worth waiting for.
     fn is_changing(&self, other: &Ring, begun: Duration) -> bool {
         let (seat, now) = (lock(&self.seat), self.now());
         let differs = seat.ring().is_none_or(|own| own.version != other.version);
@@ -208,12 +208,12 @@ impl Peers {
             .is_some()
     }
 
-    /// By what the owner lent.
+    /// Decides from leases.
     fn spend(&self, claims: &[Claim], purpose: Purpose) -> Option<Vec<Finding>> {
         lock(&self.purses).spend(claims, purpose, self.ledger.now())
     }
 
-    /// Asks him; then he hears what would be good to have ahead.
+    /// Forwards claims to their owner, and then requests leases for those that use them.
     async fn ask_owner(
         &self,
         line: &Line,
@@ -223,7 +223,7 @@ impl Peers {
     ) -> Found {
         let found = line.ask(version, claims.to_vec(), purpose).await;
         if let Err(Some(other)) = &found {
-            // Who goes by the older ring is shown the other one.
+            // The side with the older ring gets the newer one.
             let own = self.ring();
             match own.version > other.version {
                 true => line.tell(&Notice::Ring(own)),
@@ -240,7 +240,7 @@ impl Peers {
         Ok(found)
     }
 
-    /// By this member's own counters, in which is what the others told.
+    /// Decides on the local counters, which include the peers' gossiped usage.
     fn decide_by_hearsay(&self, claims: &[Claim], purpose: Purpose) -> Vec<Finding> {
         let members = self.most_members.load(Ordering::Relaxed);
         let (mut gossip, now) = (lock(&self.gossip), self.ledger.now());
@@ -252,7 +252,7 @@ impl Peers {
         })
     }
 
-    /// By what the rule says for when the owner cannot be asked.
+    /// Local fallback: decides by `onPartition`, because the owner is unreachable.
     fn decide_alone(&self, claims: &[Claim], purpose: Purpose) -> Vec<Finding> {
         self.alone.inc();
         let members = self.most_members.load(Ordering::Relaxed);

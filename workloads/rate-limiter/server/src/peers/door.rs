@@ -1,4 +1,4 @@
-//! Answers what other members ask.
+//! Serves inbound connections from other members.
 
 use std::io;
 use std::sync::Arc;
@@ -17,12 +17,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Peers, codec, petition};
 
-/// Whoever connects says so soon what it belongs to.
+/// How long a new connection has to send its cluster ID.
 const GREETING: Duration = Duration::from_secs(5);
-/// A member that takes nothing of its answers for so long is gone.
+/// A connection fails if a write makes no progress for this long.
 const STALL: Duration = Duration::from_secs(5);
 
-/// Serves one of them.
+/// Serves one peer connection.
 pub async fn answer(
     peers: Arc<Peers>,
     tls: Option<Arc<Tls>>,
@@ -35,7 +35,7 @@ pub async fn answer(
     let greeting = timeout(GREETING, frames.next()).await?;
     let greeting = greeting.ok_or(io::ErrorKind::UnexpectedEof)??;
     if greeting != cluster.as_bytes() {
-        return Err(io::Error::other("it belongs to another cluster"));
+        return Err(io::Error::other("the peer belongs to another cluster"));
     }
     loop {
         let frame = tokio::select! {
@@ -64,7 +64,7 @@ pub async fn answer(
                 frames.feed(Bytes::from(answer.encode())).await?;
             }
         }
-        // What was asked together is answered together.
+        // Flush once per batch of pipelined requests.
         if frames.read_buffer().is_empty() {
             SinkExt::<Bytes>::flush(&mut frames).await?;
         }

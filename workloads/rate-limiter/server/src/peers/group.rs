@@ -1,4 +1,4 @@
-//! The group that keeps the ring.
+//! Starts the metadata group: the Raft group that stores the ring and the rules.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,29 +26,29 @@ use crate::settings::MemberSettings;
 
 /// The only group.
 pub const GROUP: GroupId = 1;
-/// The ring is small, and the memory is the counters'.
+/// The state is tiny, and the memory is needed for counters.
 const FEW_KILOBYTES: RocksOptions = RocksOptions {
     block_cache_bytes: 1 << 20,
     write_buffer_bytes: 1 << 20,
     max_open_files: 32,
 };
-/// A leader that is gone must be replaced while members still may decide.
+/// Short enough to replace a dead leader before ownership leases expire.
 const ELECTION: Duration = Duration::from_millis(500);
 const HEARTBEAT: Duration = Duration::from_millis(50);
 
-/// The group in this process.
+/// This process's replica of the metadata group.
 pub struct Government {
-    /// Access to it.
+    /// The handle for reads and proposals.
     pub handle: Handle,
-    /// Its end.
+    /// Completes when the group stops.
     pub running: Running,
-    /// The counters on its disk.
+    /// Checkpoints counters to the same disk.
     pub archive: Arc<Archive>,
-    /// Locked as long as it lives.
+    /// Holds the lock on the data directory.
     _data: data::Data,
 }
 
-/// Starts it.
+/// Opens the data directory, restores the checkpoint and starts the group.
 pub async fn start(
     settings: &MemberSettings,
     ledger: Arc<Ledger>,
@@ -104,7 +104,7 @@ pub async fn start(
     };
     let alone = IntCounter::new(
         "quorate_rate_limiter_alone_total",
-        "Requests that were decided on without the members that should have had a part in it",
+        "Requests decided by local fallback because other members were unreachable",
     )?;
     registry.register(Box::new(alone.clone()))?;
     let government = Government {
@@ -119,7 +119,7 @@ pub async fn start(
     Ok((peers, government))
 }
 
-/// Blocks.
+/// Opens the data directory. Blocks.
 fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
     let dir = settings.data_dir.as_deref();
     data::open(

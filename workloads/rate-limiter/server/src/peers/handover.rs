@@ -1,5 +1,5 @@
-//! When the ring changes, counters go to their next owners, with all that was counted. A member that is told to stop leaves the
-//! ring first, so that this happens before it ends.
+//! Hands counters over to their new owners when the ring changes. On shutdown a member first leaves the ring, so that the
+//! handover completes before it exits.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use super::line::Line;
 use super::{Peers, lock};
 
-/// Who has just joined is there, but his name may not be known yet.
+/// How long to wait for a connection to a joining member, whose DNS name may not resolve yet.
 const FOUND_WITHIN: Duration = Duration::from_secs(5);
 
-/// Hands over after each change, for ever, and tells of it.
+/// Processes ring changes forever, and calls `is_done` after each handover.
 pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
     loop {
         let changed = peers.has_changed.notified();
@@ -32,14 +32,14 @@ pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
 }
 
 impl Peers {
-    /// Leaves the ring, and returns when the others have this member's counters.
+    /// Leaves the ring, and returns when this member's counters have been handed over.
     pub async fn leave(&self) {
         self.leaves.cancel();
         self.must_read.notify_one();
         self.has_left.cancelled().await;
     }
 
-    /// Sends counters to those who are named. Who was not reached once is not waited for again: the others would wait with him.
+    /// Sends chunks to their recipients. A recipient that fails once is skipped afterwards, so that it delays no others.
     pub(super) async fn ship(
         &self,
         pieces: Vec<(String, Vec<u8>)>,
@@ -59,7 +59,7 @@ impl Peers {
         }
     }
 
-    /// Gives away what is another's now; then tells everybody that this member decides on it no more.
+    /// Hands over the counters that moved, and then acknowledges the new ring to every peer.
     async fn follow(&self, change: &Succession) {
         let (id, version) = (self.id(), change.after().version);
         let lines = lock(&self.lines).clone();
@@ -78,14 +78,14 @@ impl Peers {
         if !unreached.is_empty() {
             tracing::warn!(
                 ?unreached,
-                "counters cannot be handed over to these, who go by onPartition for one window"
+                "counters cannot be handed over to these members: they use onPartition for one window"
             );
         }
         let mut given = lock(&self.deeds).give(change, self.now());
         let has_all = self.ledger.has_all();
         given.retain(|heir, _| has_all && !unreached.contains(heir));
         let told = lines.iter().zip(connections).map(|((name, line), first)| {
-            // What was sent over a connection that broke may not have come.
+            // If the connection was replaced, chunks may have been lost, so no receipt is sent.
             let connection = line.connection();
             let vouched = given.remove(name).filter(|_| connection == first);
             let notice = Notice::Follows(id.clone(), version, vouched.unwrap_or_default());

@@ -1,5 +1,5 @@
-//! Keeps the ring: a member's right to decide rests on how late it read it. Sees to it that the member is in the ring, and,
-//! beside the group's leader, that those who are gone are not. The same reads show the rules that all members go by.
+//! The membership loop of a voter. It renews the ownership lease by reading the ring, proposes this member's join and leave,
+//! and keeps the rules in sync. On the Raft leader it also evicts dead members.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,28 +20,28 @@ use crate::rulebook::Rulebook;
 
 /// How often the ring is read.
 pub(super) const RENEW: Duration = Duration::from_millis(300);
-/// And after a read that failed: another leader may be there, and leases run out.
+/// The delay after a failed read. It is short because a new leader may be ready and the lease is running out.
 pub(super) const RETRY: Duration = Duration::from_millis(50);
-/// After a change that this member proposed, which is to be seen.
+/// The delay before reading back this member's own proposal.
 const AT_ONCE: Duration = Duration::from_millis(5);
-/// A member that is to stop and cannot read the ring for so long waits for no other one.
+/// A stopping member that cannot read the ring for this long stops waiting to leave it.
 const GIVEN_UP: Duration = Duration::from_secs(1);
-/// A member without a vote that has not asked for so long is not there.
+/// A non-voter that sent no request for this long counts as missing.
 const SILENT: Duration = Duration::from_millis(700);
-/// Whoever is back sooner keeps what is its own.
+/// A member that is missing for this long is evicted. If it returns sooner, it keeps its counters.
 const AWAY: Duration = Duration::from_secs(3);
 
-/// Since when members of the ring are not there, as the group's leader sees it.
+/// Since when each ring member has been missing, as the Raft leader sees it.
 type Missing = BTreeMap<Id, Duration>;
 
-/// Goes on for ever.
+/// Runs the loop forever.
 pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle) {
     let (mut missing, mut last_read) = (Missing::new(), peers.now());
     loop {
         if !peers.has_begun()
             && let Some(status) = group.status()
         {
-            // Its disk tells that, also where no ring can be read.
+            // The stored Raft configuration gives the member count even when the ring cannot be read.
             peers.count_members(status.configuration.members.len());
         }
         let asked = peers.now();
@@ -73,12 +73,12 @@ pub async fn keep(peers: Arc<Peers>, rulebook: Arc<Rulebook>, group: GroupHandle
     }
 }
 
-/// The ring and the rules, as they are now.
+/// A linearizable read of the ring and the rules.
 pub(super) async fn read(group: &GroupHandle) -> Option<(Ring, Option<(u64, Bytes)>)> {
     let Ok(Reply::Ready) = timeout(RENEW, group.request(Request::Read)).await else {
         return None;
     };
-    // A disk that stands still holds up nobody's requests.
+    // A stalled disk must not block other tasks.
     block_in_place(|| {
         let view = group.view().ok()??;
         let ring = read_ring(&*view, group.id());
@@ -87,7 +87,7 @@ pub(super) async fn read(group: &GroupHandle) -> Option<(Ring, Option<(u64, Byte
     })
 }
 
-/// What becomes of it is seen in the ring.
+/// Proposes a command and ignores the result. The next read shows the outcome.
 pub(super) async fn propose(group: &GroupHandle, command: &Command) {
     let write = Write {
         session: None,
@@ -97,7 +97,7 @@ pub(super) async fn propose(group: &GroupHandle, command: &Command) {
 }
 
 impl Peers {
-    /// A member that is to stop and has not read the ring since then: the others are gone too, or it is none of the group any more.
+    /// Ends the wait to leave if the ring is unreadable: the other members are gone too, or this one was removed from the group.
     pub(super) fn give_up(&self, last_read: Duration) {
         let is_late = self.leaves.is_cancelled() && last_read + GIVEN_UP < self.now();
         if is_late && self.has_followed() && !self.may_be_next() {
@@ -105,25 +105,25 @@ impl Peers {
         }
     }
 
-    /// Whether what was handed over at the last change has arrived: it would be lost with one who leaves before.
+    /// Whether the last change's handover has arrived. A member that left earlier would lose those counters.
     pub(super) fn is_at_rest(&self) -> bool {
         let (seat, now) = (lock(&self.seat), self.now());
         seat.is_settled(now) && !seat.changed_within(now, RETRY)
     }
 
-    /// Whether it is still in a ring that others are leaving in turn.
+    /// Whether this member is still in a ring that others are leaving one by one.
     fn may_be_next(&self) -> bool {
         let seat = lock(&self.seat);
         let takes_part = seat.ring().is_some_and(|ring| ring.has(seat.id()));
         takes_part && seat.changed_within(self.now(), LAPSE + 2 * RENEW)
     }
 
-    /// Whether all is handed over that is another's by the ring that it knows.
+    /// Whether the handover for the current ring is complete.
     fn has_followed(&self) -> bool {
         self.followed.load(Ordering::Relaxed) == self.ring().version
     }
 
-    /// What this member would change of the ring: it takes part until it is told to stop.
+    /// The command that this member needs: `Join` while it runs outside the ring, or `Leave` when it is stopping.
     pub(super) fn wants(&self, ring: &Ring) -> Option<Command> {
         let id = self.id();
         if self.leaves.is_cancelled() {
@@ -134,7 +134,7 @@ impl Peers {
             let leaves = ring.has(&id) && !is_last;
             return leaves.then_some(Command::Leave(id));
         }
-        // Who was thrown out gets back what he hands over, so that must be there first.
+        // An evicted member gets its counters back when it rejoins, so its handover must finish first.
         let is_due = !self.has_begun() || self.has_followed();
         let joins = is_due && !ring.has(&id) && lock(&self.seat).may_join(self.now());
         joins.then(|| Command::Join {
@@ -144,7 +144,7 @@ impl Peers {
     }
 }
 
-/// One who is none of the group any more, as its leader knows. His pod is about to end: he hands over now or never.
+/// On the leader, `Leave` for a voter that was removed from the Raft group. Its pod is about to stop, so it must hand over now.
 fn taken_out(ring: &Ring, group: &GroupStatus) -> Option<Command> {
     let members = &group.configuration.members;
     let is_out = |id: &Id| votes(&id.name) && members.iter().all(|it| it.name != id.name);
@@ -153,7 +153,7 @@ fn taken_out(ring: &Ring, group: &GroupStatus) -> Option<Command> {
         .map(Command::Leave)
 }
 
-/// Those who have been away for too long; only the leader knows of any.
+/// On the leader, `Leave` for each member that has been missing for `EVICTION_DELAY`.
 fn gone(
     ring: &Ring,
     (group, heard): (&GroupStatus, &BTreeMap<Id, Duration>),
@@ -233,11 +233,11 @@ mod tests {
         };
         let left = gone(&ring, (&group, &heard), &mut missing, second + AWAY);
         assert_eq!(left, [Command::Leave(id)]);
-        // Who is none of the group any more is not waited for.
+        // A member that was removed from the Raft group leaves at once.
         assert_eq!(taken_out(&ring, &group), None);
         group.configuration.members.pop();
         assert_eq!(taken_out(&ring, &group).as_slice(), left);
-        // One without a vote is there as long as he asks.
+        // A non-voter is present as long as it sends requests.
         let ring = Ring {
             version: 1,
             members: [("a-5".to_owned(), 1)].into(),

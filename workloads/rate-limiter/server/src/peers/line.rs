@@ -1,5 +1,4 @@
-//! Questions and notices to one other member, over one connection: all that wait leave together, and answers come when they are
-//! there.
+//! The outbound connection to one peer. Requests and notifications are pipelined, and queued ones share a write.
 
 use std::collections::HashMap;
 use std::io;
@@ -18,23 +17,23 @@ use tokio_util::codec::{Framed, LengthDelimitedCodec};
 
 use super::codec;
 
-/// So many questions wait for a member; beyond that there is no use in asking.
+/// Messages queued per peer. Further requests fail at once.
 const QUEUE: usize = 4096;
-/// Whoever asks waits himself: Envoy for 20 ms, unless it is told otherwise.
+/// The timeout of a forwarded request. It is short because the caller is waiting; Envoy's default timeout is 20 ms.
 const PATIENCE: Duration = Duration::from_millis(100);
-/// A member that takes nothing for so long is gone.
+/// A connection fails if a write makes no progress for this long.
 const STALL: Duration = Duration::from_secs(1);
-/// After a connection that failed the next try waits.
+/// The delay before reconnecting.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What became of a question: findings, or the ring by which the other does not decide, if it said so.
+/// The results of a forwarded request. The error holds the peer's ring if it rejected the request, or `None` if it did not respond.
 pub type Found = Result<Vec<Finding>, Option<Ring>>;
 
-/// A way to one other member.
+/// A handle to the connection to one peer.
 #[derive(Clone, Debug)]
 pub struct Line {
     queue: mpsc::Sender<Said>,
-    /// Rises when a connection begins, to an odd number, and when it ends.
+    /// Incremented on every connect and disconnect, so it is odd while connected.
     state: watch::Receiver<u64>,
 }
 
@@ -53,7 +52,7 @@ struct Asked {
 }
 
 impl Line {
-    /// The connection is opened at once, and again whenever it broke, until nobody has the line any more.
+    /// Connects at once, and reconnects after failures until all handles are dropped.
     pub fn open(roads: Roads, to: String) -> Self {
         let (queue, said) = mpsc::channel(QUEUE);
         let (opened, state) = watch::channel(0);
@@ -61,8 +60,7 @@ impl Line {
         Self { queue, state }
     }
 
-    /// What the other has found, who is the owner by this version of the ring; unless it cannot be asked, does not answer soon,
-    /// or does not decide on all of these.
+    /// Forwards claims to the peer, which owns them under ring `version`.
     pub async fn ask(&self, version: u64, claims: Vec<Claim>, purpose: Purpose) -> Found {
         let (answer, answered) = oneshot::channel();
         let asked = Asked {
@@ -80,23 +78,23 @@ impl Line {
         }
     }
 
-    /// Tells it something, if it can be reached.
+    /// Queues a notification. Delivery is not guaranteed.
     pub fn tell(&self, notice: &Notice) {
         let _ = self.queue.try_send(Said::Told(notice.encode().into()));
     }
 
-    /// The number of the connection that is open, or of the next one.
+    /// The generation of the open connection, or of the next one.
     pub fn connection(&self) -> u64 {
         *self.state.borrow() | 1
     }
 
-    /// Returns when that one has begun, or the line is gone.
+    /// Waits until that generation has connected, or the connection task has ended.
     pub async fn opened(&self, connection: u64) {
         let _ = self.state.clone().wait_for(|it| *it >= connection).await;
     }
 
-    /// Tells it something that is worth to wait for a connection, over this one and no other: so it comes after all that was sent
-    /// there, or not at all. Whether it was sent.
+    /// Waits for connection `generation` and sends a notification only on it, so that it arrives after all earlier messages
+    /// or not at all. Returns whether it was queued.
     pub async fn deliver(&self, connection: u64, notice: &Notice) -> bool {
         let notice = Bytes::from(notice.encode());
         let sent = async {
@@ -117,7 +115,7 @@ async fn carry(
 ) {
     loop {
         let address = format!("{to}{}:{}", roads.domain, roads.port);
-        // Whoever asks meanwhile learns at once that nobody is there.
+        // Requests fail at once while there is no connection.
         let dialled = tokio::select! {
             dialled = roads.dialler.dial(&address) => dialled,
             () = refuse(&mut queue) => return,
@@ -142,12 +140,12 @@ async fn carry(
     }
 }
 
-/// Until nobody can ask any more.
+/// Drops queued messages until all handles are gone.
 async fn refuse(queue: &mut mpsc::Receiver<Said>) {
     while queue.recv().await.is_some() {}
 }
 
-/// The same, or until the connection breaks.
+/// Sends queued messages and dispatches responses, until all handles are gone or the connection fails.
 async fn talk(
     mut frames: Framed<Impatient<Conn>, LengthDelimitedCodec>,
     cluster: &str,
@@ -186,7 +184,7 @@ async fn talk(
                 let frame = frame.ok_or(io::ErrorKind::UnexpectedEof)??;
                 let answer = Answer::decode(&frame).map_err(io::Error::other)?;
                 if let Some(asked) = waiting.remove(&answer.number) {
-                    // Who has waited too long is gone.
+                    // The caller may have timed out.
                     let _ = asked.send(answer.findings);
                 }
             }

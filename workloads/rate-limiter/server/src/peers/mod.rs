@@ -1,6 +1,6 @@
-//! Several members that keep one limit. The ring says whose a counter is, and any member answers any client: `decide` asks the
-//! owners of the counters that a request touches, or does without them where the rule lets it; `notices` has what members tell
-//! each other for that.
+//! Cluster mode: several members enforce shared limits, and any member serves any client. The ring assigns each counter an
+//! owner. `decide` forwards claims to the owners, or uses leases or gossip where the rule allows it; `notifications` carries
+//! the lease and gossip traffic.
 
 mod copies;
 mod decide;
@@ -43,60 +43,60 @@ pub use voters::votes;
 use crate::ledger::{Ledger, uptime};
 use line::Line;
 
-/// 64 descriptors, for each of which 1,000 rules hold.
+/// Large enough for 64 descriptors that each match 1,000 rules.
 const MAX_FRAME: usize = 4 << 20;
-/// A process that takes no part by then does not reach the others.
+/// A process that has not joined by then assumes that it is partitioned.
 const JOINS_WITHIN: Duration = Duration::from_secs(5);
 
-/// The others, and what is this member's.
+/// This member's cluster state and its connections to the other members.
 pub struct Peers {
     ledger: Arc<Ledger>,
     seat: Mutex<Seat>,
     deeds: Mutex<Deeds>,
     roads: Roads,
     lines: Mutex<BTreeMap<String, Line>>,
-    /// What was lent to this member.
+    /// The quota leases that this member holds.
     purses: Mutex<Purses>,
     gossip: Mutex<Gossip>,
-    /// Changes of the ring for which nothing was handed over yet.
+    /// Ring changes whose handover has not started.
     changes: Mutex<VecDeque<Succession>>,
-    /// The last version for which everything was.
+    /// The last ring version whose handover is complete.
     followed: AtomicU64,
-    /// There is another ring, or somebody follows it.
+    /// Notified when the ring is updated or a peer acknowledges it.
     has_changed: Notify,
-    /// Somebody knows of a newer ring.
+    /// Triggers an early read of the ring.
     must_read: Notify,
-    /// Cancelled when the member is to leave the ring, and when it has left and given all away.
+    /// Cancelled to start leaving the ring. `has_left` is cancelled once the handover is complete.
     leaves: CancellationToken,
     has_left: CancellationToken,
-    /// Whether it has ever decided on what is its own.
+    /// Whether this member has ever been an active owner.
     has_begun: AtomicBool,
-    /// The most members that there were: among so many the limit is shared out while an owner is away. Were it those that are
-    /// left, each change of the ring would begin new shares. 0 while it knows of no group.
+    /// The largest member count seen, which divides limits for local fallback. Using the current count would start new shares
+    /// at each ring change. 0 until a count is known.
     most_members: AtomicU32,
-    /// Whether it begins with counters of an earlier process, of which some may be others' by now.
+    /// Whether counters were restored from a checkpoint. Some of them may now have other owners.
     returns: AtomicBool,
-    /// What it reads and proposes by for those without a vote; when it heard them last; and who changes the ring now.
+    /// For serving non-voters: the Raft group, each one's last contact, and a lock that serializes their ring changes.
     group: Option<GroupHandle>,
     heard: Mutex<BTreeMap<Id, Duration>>,
     turn: tokio::sync::Mutex<()>,
     alone: IntCounter,
 }
 
-/// Frames between members.
+/// The framing of peer connections.
 fn codec() -> LengthDelimitedCodec {
     LengthDelimitedCodec::builder()
         .max_frame_length(MAX_FRAME)
         .new_codec()
 }
 
-/// Nothing that holds one can panic halfway through a change.
+/// Ignores poisoning: no holder can panic halfway through a change.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Peers {
-    /// Of a process that has seen no ring. `alone` counts what is decided without its owner.
+    /// Creates the state of a process that has seen no ring.
     pub fn new(id: Id, roads: Roads, ledger: Arc<Ledger>, alone: IntCounter) -> Self {
         Self {
             ledger,
@@ -122,18 +122,18 @@ impl Peers {
         }
     }
 
-    /// Who this member is.
+    /// This process's identity.
     pub fn id(&self) -> Id {
         lock(&self.seat).id().clone()
     }
 
-    /// Leases are told by this clock.
+    /// The clock of the ownership lease.
     pub fn now(&self) -> Duration {
         uptime()
     }
 
-    /// Takes in a ring that the group was asked for then, or that another member showed. There is a line to each of the others
-    /// from now on.
+    /// Applies a ring that was read from the Raft group at `read_started`, or received from a peer (`None`). Opens a connection
+    /// to each of its members.
     pub fn learn(&self, ring: Ring, asked: Option<Duration>) {
         let (mut seat, now) = (lock(&self.seat), self.now());
         if !seat.can_learn(&ring, asked.is_some()) {
@@ -142,7 +142,7 @@ impl Peers {
         let before = seat.ring().cloned().unwrap_or_default();
         let mut lines = lock(&self.lines);
         if before.version < ring.version {
-            // Who was taken out of the group reads the ring no more, and still has counters to hand over.
+            // A member that was removed from the Raft group cannot read the ring, but still has counters to hand over.
             let shown = Notice::Ring(ring.clone());
             lines.values().for_each(|line| line.tell(&shown));
         }
@@ -174,8 +174,8 @@ impl Peers {
         self.most_members.fetch_max(members, Ordering::Relaxed);
     }
 
-    /// Returns when clients may ask: it takes part, or has waited for that in vain and knows its share. Before that it would give
-    /// a second budget to everybody.
+    /// Waits until clients may be served: the member has joined, or the join timed out and it knows its fallback share. Serving
+    /// earlier would give every client a second full limit.
     pub async fn can_answer(&self) {
         let until = self.now() + JOINS_WITHIN;
         let is_alone = || until < self.now() && self.most_members.load(Ordering::Relaxed) > 0;
@@ -184,7 +184,7 @@ impl Peers {
         }
     }
 
-    /// What may have changed.
+    /// Updates `has_joined` and wakes tasks that wait for a change.
     fn look(&self) {
         if lock(&self.seat).is_settled(self.now()) {
             self.has_begun.store(true, Ordering::Relaxed);
@@ -192,7 +192,7 @@ impl Peers {
         self.has_changed.notify_waiters();
     }
 
-    /// Whether it took part once: from then on it has an answer for everybody, whoever is away.
+    /// Whether the member has ever joined. From then on it can serve every request, even if peers are unreachable.
     pub fn has_begun(&self) -> bool {
         self.has_begun.load(Ordering::Relaxed)
     }

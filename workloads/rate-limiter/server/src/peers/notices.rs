@@ -1,4 +1,4 @@
-//! What members tell each other so that they need not ask: what they lend, and what they let through.
+//! Sends and handles notifications between members: leases, gossip, handover chunks and ring updates.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Peers, lock};
 
-/// Tells the others now and then what they must know, for ever. Without a rule that goes by it there is no gossip.
+/// Periodically returns expired leases, and gossips if any rule uses gossip. Runs forever.
 pub async fn tell(peers: Arc<Peers>, has_gossip: impl Fn() -> bool) {
     let mut ticks = interval(Duration::from_micros(INTERVAL));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -30,7 +30,7 @@ pub async fn tell(peers: Arc<Peers>, has_gossip: impl Fn() -> bool) {
 }
 
 impl Peers {
-    /// Takes in what another member tells.
+    /// Handles a notification from a peer.
     pub(super) fn hear(&self, notice: Notice) {
         match notice {
             Notice::Plea(from, plea) => self.hear_plea(&from, plea),
@@ -38,7 +38,7 @@ impl Peers {
                 lock(&self.purses).lent(number, key, lent, self.ledger.now());
             }
             Notice::News(news) => {
-                // Nobody decides by it before all is counted.
+                // Hold the lock until the usage is counted, so that no decision sees the new lag without it.
                 let mut gossip = lock(&self.gossip);
                 self.ledger.count(&gossip.hear(news));
             }
@@ -66,7 +66,7 @@ impl Peers {
         match plea {
             Plea::Return { number, spent, .. } => self.ledger.returned(number, spent),
             Plea::Borrow { number, wanted } => {
-                // Who decides next must find no loan that has not ended.
+                // The quota lease must expire before the ownership lease, so that the next owner finds none outstanding.
                 let until = self.now() + Duration::from_micros(LOAN_ENDS);
                 let is_owner = lock(&self.seat).decides_until(wanted.root, self.now(), until);
                 let members = self.most_members.load(Ordering::Relaxed);
@@ -82,7 +82,7 @@ impl Peers {
         }
     }
 
-    /// Tells owners what this member would have of them, and what they have back.
+    /// Sends lease requests to the counters' owners.
     pub(super) fn plead(&self, pleas: Vec<Plea>) {
         for plea in pleas {
             let root = match plea {

@@ -1,5 +1,5 @@
-//! Members beyond the first five have no vote. They have the group's leader read the ring for them, and propose their changes: a
-//! read that began after they asked gives them the same right to decide as one of their own. So he knows that they are there, too.
+//! The membership loop of a non-voter (any member after the first five). It forwards ring reads and proposals to the Raft
+//! leader. A read that starts after the request renews the ownership lease like a local one, and also serves as a heartbeat.
 
 use std::io;
 use std::sync::Arc;
@@ -22,15 +22,15 @@ use super::voters::numbered;
 use super::{Peers, codec, lock};
 use crate::rulebook::Rulebook;
 
-/// The first byte of a petition, which is JSON; no other message begins so.
+/// The first byte of a forwarded request, which is JSON. No other message starts with it.
 pub(super) const KIND: u8 = b'{';
-/// A voter that takes longer is passed over, in time to ask others before the lease is over.
+/// A slower voter is skipped, early enough to try others before the lease expires.
 const PATIENCE: Duration = Duration::from_millis(500);
 
 #[derive(Serialize, Deserialize)]
 struct Petition<Wish = Command> {
     from: Id,
-    /// The version of the group's rules that it has.
+    /// The version of the group's rules that the sender has.
     rules: Option<u64>,
     wishes: Vec<Wish>,
 }
@@ -51,11 +51,11 @@ impl Petition {
     }
 }
 
-/// What a voter has read.
+/// The result of a voter's read.
 #[derive(Serialize, Deserialize)]
 struct Shown {
     ring: Ring,
-    /// Where they are others than the petitioner's.
+    /// Present only if their version differs from the sender's.
     rules: Option<(u64, String)>,
     leads: bool,
     /// The group's feature level. Voters of level 1 do not send it.
@@ -63,11 +63,11 @@ struct Shown {
     level: u32,
 }
 
-/// Keeps the ring of a member without a vote, for ever.
+/// Runs the loop forever.
 pub async fn petition(peers: Arc<Peers>, rulebook: Arc<Rulebook>) {
     let from = peers.id();
     let (pool, number) = numbered(&from.name).unwrap_or_default();
-    // So many there are at least, also where no ring can be read.
+    // The ordinal is a lower bound on the member count, even when the ring cannot be read.
     peers.count_members(number + 1);
     let (mut voter, mut frames, mut last_read) = (0, None, peers.now());
     let (mut agreed, mut wishes) = (None::<(u64, String)>, Vec::new());
@@ -101,7 +101,7 @@ pub async fn petition(peers: Arc<Peers>, rulebook: Arc<Rulebook>) {
 }
 
 impl Peers {
-    /// Over a connection of its own: no question waits behind it.
+    /// Sends a request to a voter on a dedicated connection, so that no decision waits behind it.
     async fn put(
         &self,
         petition: &Petition,
@@ -124,7 +124,7 @@ impl Peers {
         Ok(serde_json::from_slice(&frame)?)
     }
 
-    /// What a voter answers to one.
+    /// Serves a forwarded request on a voter, and returns the encoded response.
     pub(super) async fn answer_petition(&self, frame: &[u8]) -> io::Result<Bytes> {
         let shown = self.show(Petition::decode(frame)?).await;
         Ok(serde_json::to_vec(&shown)?.into())
@@ -133,7 +133,7 @@ impl Peers {
     async fn show(&self, petition: Petition) -> Option<Shown> {
         let group = self.group.as_ref()?;
         let leads = group.status().is_some_and(|it| it.role == Role::Leader);
-        // Many come and go at the same moment. What is handed to one who is leaving too would be lost, so they take turns.
+        // Joins and leaves are serialized: counters handed to a member that is also leaving would be lost.
         let mut turn = None;
         for wish in petition.wishes.iter().filter(|_| leads) {
             if !matches!(wish, Command::Rules { .. } | Command::RulesV2 { .. }) {

@@ -1,4 +1,4 @@
-//! Members that know one ring, and ask each other over real connections.
+//! Tests of cluster mode over real connections, with a shared ring in place of the Raft group.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -18,7 +18,7 @@ use crate::accept::accept;
 const LIMIT: u32 = 9;
 const MEMBERS: [&str; 3] = ["a-0", "a-1", "a-2"];
 
-/// Members whose bus is at one port of different addresses, as of pods.
+/// Members that listen on the same port of different addresses, like pods.
 struct World {
     peers: Vec<Arc<Peers>>,
     ring: Arc<Mutex<Ring>>,
@@ -27,7 +27,7 @@ struct World {
 }
 
 impl World {
-    /// In which nothing changes hands any more.
+    /// Starts the members and waits until all have joined.
     async fn new() -> Self {
         let hosts = tempfile::tempdir().unwrap();
         let file = hosts.path().join("hosts");
@@ -111,7 +111,7 @@ impl World {
         self.peers.iter().position(owns).unwrap()
     }
 
-    /// Asks each member for each of these, and adds what went on.
+    /// Sends each claim to each member once, and adds the allowed hits to `taken`.
     async fn each_once(&self, claims: &[Claim], taken: &mut [u32]) {
         for (claim, taken) in claims.iter().zip(taken) {
             let allowed = self.allowed(std::slice::from_ref(claim), 1).await;
@@ -119,7 +119,7 @@ impl World {
         }
     }
 
-    /// How many of so many requests each member lets through.
+    /// Sends `requests` requests to each member, and returns how many each allowed.
     async fn allowed(&self, claims: &[Claim], requests: usize) -> Vec<u32> {
         let mut allowed = vec![0; self.peers.len()];
         for _ in 0..requests {
@@ -161,7 +161,7 @@ async fn who_goes_hands_over_what_was_counted_and_who_comes_gets_it() {
         assert!(lock(&world.ring).apply(change));
         world.each_once(&claims, &mut taken).await;
     }
-    // What an owner counted and nobody waited for is missing in the end.
+    // Hits that an owner counted after the caller timed out are missing from `taken`.
     for _ in 0..50 {
         world.each_once(&claims, &mut taken).await;
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -192,7 +192,7 @@ async fn who_has_a_counter_next_knows_what_was_counted_for_long() {
     }
 }
 
-/// Of which no more goes on than the limit, however slow the machine is.
+/// A claim with `OnPartition::Deny`, which never exceeds its limit however slow the machine is.
 fn strict(number: u64, limit: u32) -> Claim {
     Claim {
         on_partition: OnPartition::Deny,
@@ -254,7 +254,7 @@ async fn any_member_answers_and_together_they_keep_one_limit() {
         let allowed = world.allowed(&[claim(number, LIMIT)], 5).await;
         assert_eq!(allowed.iter().sum::<u32>(), LIMIT, "{allowed:?}");
     }
-    // Counters of several owners: what one refuses the others do not lose.
+    // With several owners, a refusal by one consumes nothing at the others.
     let numbers = 10..19;
     let wide: Vec<_> = numbers.clone().map(|number| claim(number, LIMIT)).collect();
     let mut narrow = wide.clone();
@@ -270,7 +270,7 @@ async fn who_goes_by_an_older_ring_is_shown_the_newer_one() {
     let owner = world.owner(&claim);
     let mut newer = lock(&world.ring).clone();
     newer.version += 1;
-    // One hears of it first: he shows it to the owner, and that one to the third.
+    // One member gets the new ring first. It passes it to the owner, and the owner to the third.
     let others = [1, 2].map(|next| &world.peers[(owner + next) % MEMBERS.len()]);
     let (owner, claims) = (&world.peers[owner], std::slice::from_ref(&claim));
     others[0].learn(newer.clone(), None);

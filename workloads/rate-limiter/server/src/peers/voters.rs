@@ -1,14 +1,14 @@
-//! Who has a vote: its name says so.
+//! Determines from a member's ordinal whether it is a Raft voter.
 
 use quorate_wire::rate_limiter::VOTERS;
 
-/// What the names of a pool's members begin with, and this one's number.
+/// Splits a member's name into its pool name and ordinal.
 pub(super) fn numbered(name: &str) -> Option<(&str, usize)> {
     let (pool, number) = name.rsplit_once('-')?;
     Some((pool, number.parse().ok()?))
 }
 
-/// Whether the member of this name is one of the group, or is to be.
+/// Whether this member is, or will become, a voter in the metadata group.
 pub fn votes(name: &str) -> bool {
     numbered(name).is_none_or(|(_, number)| number < VOTERS.into())
 }

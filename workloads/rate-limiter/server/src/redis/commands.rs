@@ -1,4 +1,4 @@
-//! What is answered on a connection.
+//! Redis command handling: `CL.THROTTLE`, authentication and the connection commands.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use quorate_resp::{Args, Parser, Reply, Version, integer, is_password};
 use crate::headers::seconds;
 use crate::limiter::{Limiter, TOGETHER};
 
-/// What is wrong with a request.
+/// The text of an error reply.
 type Wrong = &'static str;
 
 const NO_AUTH: Wrong = "NOAUTH Authentication required.";
@@ -19,10 +19,10 @@ const NO_AUTH: Wrong = "NOAUTH Authentication required.";
 pub struct Session<'l> {
     limiter: &'l Limiter,
     password: Option<&'l [u8]>,
-    /// Whether it said the password, or none is needed.
+    /// True after `AUTH`, or if no password is set.
     is_known: bool,
     version: Version,
-    /// Nothing more is answered.
+    /// Whether the connection closes after the pending replies.
     pub ends: bool,
 }
 
@@ -37,8 +37,8 @@ impl<'l> Session<'l> {
         }
     }
 
-    /// Answers all whole requests; says how many bytes they had. Those that follow each other and only ask whether something may
-    /// go on are decided on together: so none waits for the way of the one before to another member.
+    /// Executes all complete commands in `input` and returns the bytes consumed. Consecutive `CL.THROTTLE` commands run
+    /// concurrently, so that a pipeline does not pay one peer round trip per command.
     pub async fn answer(
         &mut self,
         parser: &mut Parser,
@@ -154,7 +154,7 @@ impl<'l> Session<'l> {
         Ok(())
     }
 
-    /// The version that `HELLO` asks for, of one who may.
+    /// Handles the arguments of `HELLO`, including `AUTH`. Returns the requested protocol version.
     fn greeted(&mut self, args: Args<'_>) -> Result<Version, Wrong> {
         let version = match args.get(1) {
             None => self.version,
@@ -162,7 +162,7 @@ impl<'l> Session<'l> {
             Some(b"3") => Version::Resp3,
             Some(_) => return Err("NOPROTO unsupported protocol version"),
         };
-        // Behind the version, or behind a name.
+        // `AUTH` follows the version, or `SETNAME name`.
         let mut options = (2..args.len().saturating_sub(2)).step_by(2);
         if let Some(at) = options.find(|at| args[*at].eq_ignore_ascii_case(b"AUTH")) {
             self.log_in(&args[at + 1], &args[at + 2])?;
@@ -199,7 +199,7 @@ fn is_throttle(args: Args<'_>) -> bool {
     name.is_some_and(|name| name.eq_ignore_ascii_case(b"CL.THROTTLE"))
 }
 
-/// A question whether something may go on.
+/// A parsed `CL.THROTTLE` command.
 struct Throttle {
     key: String,
     quota: Quota,
@@ -238,8 +238,8 @@ impl Throttle {
         })
     }
 
-    /// Whether it is refused, the limit, what is left of it, and in how many seconds to try again (-1: at once, or never) and all
-    /// is as new.
+    /// Returns redis-cell's reply: limited (0 or 1), limit, remaining, retry-after seconds (-1 if allowed or never possible),
+    /// and seconds until reset.
     async fn decide(self, limiter: &Limiter) -> Result<[i64; 5], Wrong> {
         let ask = Ask {
             domain: "",

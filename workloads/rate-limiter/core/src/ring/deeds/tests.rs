@@ -1,4 +1,4 @@
-//! Members that see each ring at the same moment, and what they doubt then.
+//! Tests of in-doubt tracking, with members that all see each ring at the same time.
 
 use super::*;
 use crate::network::claim;
@@ -14,7 +14,7 @@ struct World {
     now: Duration,
 }
 
-/// What is on its way: to whom, and by which ring.
+/// Receipts in flight, with recipient and ring version.
 type Sent = Vec<(String, u64, Vouched)>;
 
 impl World {
@@ -84,7 +84,7 @@ impl World {
         (0..100).filter(doubts).collect()
     }
 
-    /// How many doubt the counters that all have.
+    /// The number of members whose gossip counters are in doubt.
     fn doubt_everybodys(&self) -> usize {
         let quota = Quota::new(Algorithm::SlidingLog, 1, Unit::Hour);
         let doubts = |deeds: &&Deeds| deeds.doubt((1, 0), &quota, self.now).is_some();
@@ -174,7 +174,7 @@ fn in_doubt_the_rule_says_how_much_goes_on() {
         (OnPartition::Allow, Algorithm::SlidingLog, 10, [10, 0]),
         (OnPartition::Local, Algorithm::SlidingLog, 10, [4, 0]),
         (OnPartition::Local, Algorithm::SlidingLog, 2, [2, 0]),
-        // It is refilled as fast as ever.
+        // The bucket refills at the full rate.
         (OnPartition::Local, Algorithm::TokenBucket, 10, [4, 3]),
     ] {
         let claims = [Claim {
