@@ -1,4 +1,4 @@
-//! Clients: one request at a time each, sent to whom they believe in, redirected as a cluster's clients are.
+//! Simulated cluster clients. Each has one request in flight, caches routes and follows redirects.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub struct Op {
     pub number: u64,
     pub key: u8,
     pub kind: Kind,
-    /// The latest write that was acknowledged before it began.
+    /// The key's latest acknowledged write when the request started.
     pub floor: u64,
 }
 
@@ -26,21 +26,21 @@ pub enum Kind {
         adds: bool,
     },
     Read,
-    /// After READONLY, from whoever holds the key.
+    /// A READONLY read from a replica.
     StaleRead,
 }
 
-/// What a client hears.
+/// The reply that a client receives.
 #[derive(Clone, Copy, Debug)]
 pub enum Answer {
     Done,
-    /// It is answered there.
+    /// A redirect to this host.
     Moved(usize),
-    /// Not now, or not here.
+    /// Any other error.
     Failed,
 }
 
-/// See the module.
+/// A client's request in flight and its cached route per key.
 #[derive(Debug, Default)]
 pub struct Client {
     busy: Option<u64>,
@@ -88,7 +88,7 @@ impl World {
             .after(delay, Event::Answer { client, op, answer });
     }
 
-    /// A node executes a request, or says who does.
+    /// A node executes or redirects a request.
     pub(super) fn request(&mut self, client: usize, op: Op, at: usize) {
         let now = self.now();
         let clock = self.places[at].clock(now);
@@ -149,7 +149,7 @@ impl World {
         self.hold(at, held);
     }
 
-    /// A reply leaves a node: from now on it counts.
+    /// A node sends a reply. From now on the request counts as acknowledged.
     pub(super) fn acknowledge(
         &mut self,
         at: usize,
@@ -189,7 +189,7 @@ impl World {
 
     pub(super) fn client_gives_up(&mut self, client: usize, number: u64) {
         if self.clients[client].busy == Some(number) {
-            self.counters.add("requests without an answer");
+            self.counters.add("request timeouts");
             self.clients[client].known.clear();
             self.client_rests(client);
         }

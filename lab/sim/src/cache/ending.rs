@@ -1,4 +1,4 @@
-//! Faults end, and progress is demanded: every shard takes writes again, and in the end all its members hold the same.
+//! Liveness checks after the faults end: every shard accepts writes again, and its members converge.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::store::expires;
 use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
 
-/// How long a shard may be without a primary, or a member behind, once nothing fails any more.
+/// The time allowed for each recovery phase.
 const PATIENCE: Time = ms(4000);
 
 impl World {
@@ -41,7 +41,7 @@ impl World {
 
     fn not_healed(&self) -> Option<String> {
         let silent = (0..self.layout.shards).find(|it| !self.oracle.served.contains(it));
-        // A shard without one of the few keys takes no writes.
+        // A shard that owns none of the test keys gets no writes.
         let silent = silent.filter(|number| {
             let place = self.group.map.shard(*number);
             place.is_none_or(|place| super::oracle::keys_of(place).next().is_some())
@@ -61,11 +61,11 @@ impl World {
             ));
         }
         if map.shards.iter().any(|place| place.gives.is_some()) {
-            return Some("slots are on their way".into());
+            return Some("a slot migration is still running".into());
         }
         let nodes = (self.layout.nodes() as usize, self.nodes, map.nodes.len());
         if nodes.0 != nodes.1 || nodes.1 != nodes.2 {
-            return Some(format!("there are not as many nodes as needed: {nodes:?}"));
+            return Some(format!("the needed, running and registered node counts differ: {nodes:?}"));
         }
         for (number, place) in (0..).zip(&map.shards) {
             let whole = place.in_sync.len() == 1 + self.layout.replicas as usize;
@@ -86,7 +86,7 @@ impl World {
                 *other != offset || !node.is_whole() || node.map().version != map.version
             });
             if behind {
-                return Some(format!("the members of shard {number} are not equally far"));
+                return Some(format!("the members of shard {number} have not converged"));
             }
             for key in super::oracle::keys_of(place) {
                 let held = far

@@ -1,5 +1,5 @@
-//! The model of the raft group: one map, changed by one command after the other. What is asked through a member that does
-//! not reach a majority may stay without an answer, and be applied nevertheless.
+//! A model of the Raft group: one map, changed by one command at a time. A proposal through a member without a majority may
+//! have an unknown outcome and still be applied.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,38 +11,38 @@ use quorate_cache_core::cluster::{Machine, Map};
 use super::world::{Event as Happens, World};
 use crate::queue::{Time, ms};
 
-/// What happens in the group.
+/// An event of the group model.
 #[derive(Debug)]
 pub enum Event {
-    /// Members learn what they lack; a leader that reaches nobody is replaced.
+    /// Members catch up, and an isolated leader is replaced.
     Tick,
-    /// A command gets its place.
+    /// A command reaches the log.
     Commit {
         at: usize,
         life: u64,
         ticket: u64,
         command: Bytes,
-        /// Its outcome was told already.
+        /// The proposer has already been given an outcome.
         told: bool,
     },
-    /// A read takes what is there.
+    /// A linearizable read takes effect.
     Sample { at: usize, life: u64, round: u64 },
 }
 
-/// See the module.
+/// The state of the group model.
 #[derive(Debug, Default)]
 pub struct Group {
-    /// What was agreed on.
+    /// The committed map.
     pub map: Arc<Map>,
     pub leader: Option<usize>,
-    /// Since when the leader reaches no majority.
+    /// When the leader lost its majority.
     alone_since: Option<Time>,
-    /// The leader that each member believes in, with the process that does.
+    /// Per member: its process generation, and the leader that it knows.
     believed: BTreeMap<usize, (u64, Option<usize>)>,
 }
 
 impl World {
-    /// Whether a member reaches most of the group, itself included.
+    /// Whether a member reaches a majority, counting itself.
     fn reaches_majority(&self, at: usize) -> bool {
         let voters = self.swarm.settings.group.len();
         let reached = (0..voters).filter(|other| {
@@ -113,7 +113,7 @@ impl World {
                 let delay = ms(self.rng.u64(1..900));
                 self.queue.after(delay, Happens::Group(late));
             }
-            self.counters.add("proposals of which nothing is known");
+            self.counters.add("proposals with unknown outcome");
             Outcome::Unknown
         } else if self.swarm.doubts && self.rng.u8(..30) == 0 {
             Outcome::Refused
@@ -177,7 +177,7 @@ impl World {
         for at in 0..voters {
             let life = self.places[at].life;
             let believes = (life, self.group.leader);
-            // Who is cut off goes on believing what it did.
+            // An isolated member keeps its stale view.
             if !self.reaches_majority(at) || self.rng.u8(..3) == 0 {
                 continue;
             }
@@ -192,7 +192,7 @@ impl World {
         self.queue.after(pause, Happens::Group(Event::Tick));
     }
 
-    /// Another member leads, if one can.
+    /// Elects a random member that reaches a majority.
     pub(super) fn elect(&mut self) {
         let voters = 0..self.swarm.settings.group.len();
         let able: Vec<usize> = voters.filter(|at| self.reaches_majority(*at)).collect();
@@ -201,12 +201,12 @@ impl World {
         }
         let leader = Some(able[self.rng.usize(..able.len())]);
         self.counters
-            .add_if("leaders of the group", leader != self.group.leader);
+            .add_if("Raft leader changes", leader != self.group.leader);
         self.group.leader = leader;
     }
 }
 
-/// Who holds what, in words.
+/// The shards' primaries and in-sync sets, for the trace.
 fn told(map: &Map) -> String {
     let shards = map.shards.iter().map(|place| {
         let primary = place.primary.as_ref().map(|id| id.to_string());

@@ -1,16 +1,15 @@
-//! Clusters of caches in one thread: the nodes and controllers that ship (`quorate_cache_core::cluster`), with faults from a
-//! seed. The raft group below them is a model: a map that is linearizable, whose leaders change, whose members learn late,
-//! and which may apply what it said nothing of. It is meaner than a group in one thing: whoever was deposed can still write
-//! and read, as if every request were forwarded.
+//! Deterministic simulation of a cache cluster: the real nodes and controllers (`quorate_cache_core::cluster`) under seeded
+//! faults. The Raft group is a model: a linearizable map with leader changes, lagging members and indeterminate proposals.
+//! It is harsher than Raft in one respect: a deposed leader can still read and write, as if every request were forwarded.
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `swarm` | which faults this seed has |
-//! | `group`, `process`, `store` | the model of the group; nodes with the engine that ships |
-//! | `world` | the event loop; carrying out what nodes and controllers ask for |
-//! | `client`, `operator`, `nemesis` | who makes requests, who makes and takes nodes, who breaks things |
-//! | `oracle` | what must be true |
-//! | `ending` | faults end, and progress is demanded |
+//! | `swarm` | the faults and sizes of a seed |
+//! | `group`, `host`, `store` | the group model; hosts with their processes; the real engine |
+//! | `world` | the event loop, and the effects of nodes and controllers |
+//! | `client`, `operator`, `nemesis` | requests, scaling and fault injection |
+//! | `oracle` | safety checks |
+//! | `liveness` | recovery checks after the faults end |
 
 mod client;
 mod ending;
@@ -26,6 +25,6 @@ mod swarm;
 mod tests;
 mod world;
 
-/// See [`crate::Simulation`].
+/// The cache cluster's [`crate::Simulation`].
 #[derive(Debug)]
 pub struct Cache;

@@ -1,4 +1,4 @@
-//! Who breaks things, as far as the swarm allows.
+//! Fault injection, limited to the fault types that the swarm enables.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ impl World {
         }
     }
 
-    /// Half of the time a primary, or the group's leader: they matter most.
+    /// Picks a host. Half of the time it is a primary or the Raft leader, because their failures matter most.
     fn victim(&mut self) -> usize {
         let map = self.group.map.clone();
         let primaries = map.shards.iter().filter_map(|place| place.primary.as_ref());
@@ -48,7 +48,7 @@ impl World {
     fn crash(&mut self, at: usize) {
         self.counters.add("crashes");
         self.kill(at);
-        // Often it is back before its lease is over.
+        // Often the restart comes before the lease expires.
         let pause = match self.rng.bool() {
             true => ms(self.rng.u64(1..100)),
             false => ms(self.rng.u64(1..1000)),
@@ -95,9 +95,9 @@ impl World {
     }
 
     fn pause(&mut self, at: usize) {
-        self.counters.add("processes stopped for a while");
+        self.counters.add("process pauses");
         let until = self.now() + ms(self.rng.u64(20..900));
-        // What waits for the end of a pause would be overtaken if that were another one.
+        // Do not change a running pause: later events would overtake those queued for its end.
         if self.places[at].paused_until <= self.now() {
             self.places[at].paused_until = until;
         }
@@ -109,7 +109,7 @@ impl World {
         self.queue.after(ms(1500), Event::Kill { at, life });
     }
 
-    /// Faults end: whatever was broken for a time works again.
+    /// Heals the network and restarts all stopped processes.
     pub(super) fn mend_all(&mut self) {
         self.network.heal();
         for at in 0..self.places.len() {

@@ -1,5 +1,5 @@
-//! Who runs the nodes: makes as many as are needed, tells the cluster what there shall be, and takes those away on which nothing
-//! rests. It goes by what the leader's node told some time ago, and its words may come late.
+//! A model of the operator: starts nodes, sets the layout, and removes nodes that are no longer needed. It acts on a stale view
+//! of the leader's map, and its requests may be delayed.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::world::{Event, World};
 use crate::queue::ms;
 
 impl World {
-    /// There shall be another number of shards, and of replicas.
+    /// Picks new numbers of shards and replicas.
     pub(super) fn scale(&mut self) {
         let (least, most) = self.swarm.replicas;
         let replicas = self.rng.u32(least..=most);
@@ -20,10 +20,10 @@ impl World {
         let (now, layout) = (self.now(), self.layout);
         let numbers = [9, layout.generation, layout.nodes().into()];
         self.trace
-            .event(now, &numbers, || format!("-- there shall be {layout:?}"));
+            .event(now, &numbers, || format!("-- desired {layout:?}"));
     }
 
-    /// Looks at the cluster now and then.
+    /// Starts missing nodes and observes the map, periodically.
     pub(super) fn operate(&mut self) {
         self.queue.after(ms(40), Event::Operate);
         let needed = self.layout.nodes() as usize;
@@ -50,7 +50,7 @@ impl World {
         }
     }
 
-    /// Decides on what was observed, which may have changed since.
+    /// Acts on an observed map, which may be stale.
     pub(super) fn observed(&mut self, map: &Arc<Map>) {
         let (layout, needed) = (self.layout, self.layout.nodes() as usize);
         if map.layout.generation != layout.generation {
@@ -65,7 +65,7 @@ impl World {
         let needed = needed.max(map.needed() as usize);
         for at in needed..self.nodes {
             self.judge_departure(at);
-            self.counters.add("nodes that were needed no more");
+            self.counters.add("nodes scaled in");
             self.kill(at);
         }
         self.nodes = self.nodes.min(needed);

@@ -1,4 +1,4 @@
-//! What must be true, looked at whenever a reply leaves and whenever the map changes.
+//! Safety checks, run on every reply and every map change.
 
 use std::collections::BTreeSet;
 
@@ -10,27 +10,27 @@ use super::store::{KEYS, Value, WALL_SKEW, expires, slot_of};
 use super::world::World;
 use crate::queue::{Time, ms};
 
-/// What was written, and what of it was acknowledged.
+/// The history of writes and acknowledgements.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// By write: when it expires, if its key does.
+    /// Per write: its expiry time, if its key expires.
     until: Vec<Time>,
-    /// Every value that a key ever had anywhere.
+    /// Every value that any node has stored for a key.
     had: BTreeSet<(u8, Value)>,
-    /// By key: the latest write that was acknowledged and must not be lost.
+    /// Per key: the latest acknowledged write that must not be lost.
     floor: [u64; KEYS as usize],
-    /// By shard: whether a write was acknowledged since faults have ended.
+    /// The shards that have acknowledged a write since the faults ended.
     pub served: BTreeSet<u32>,
 }
 
 impl Oracle {
-    /// A write's number; its value is not to be seen after `until`, if its key's values expire.
+    /// Allocates a write number. If the key expires, the value must not be visible after `until`.
     pub fn next_write(&mut self, until: Time) -> u64 {
         self.until.push(until);
         self.until.len() as u64
     }
 
-    /// Somebody has executed a request.
+    /// Records an executed write, or checks a read.
     pub fn executed(&mut self, op: Op, value: Value, now: Time) {
         match op.kind {
             Kind::Write { .. } => drop(self.had.insert((op.key, value))),
@@ -42,7 +42,7 @@ impl Oracle {
         self.floor[usize::from(key)]
     }
 
-    /// Somebody is shown this, however old it may be.
+    /// Checks that a value, however stale, was written and has not expired.
     pub fn saw(&self, key: u8, value: Value, now: Time) {
         if value == Value::default() {
             return;
@@ -72,7 +72,7 @@ impl World {
             owner != Owner::Another,
             "one primary: {id} answers {op:?}, which was another shard's when it was executed"
         );
-        // What was executed before the slot changed hands may be answered afterwards.
+        // A request that ran before a migration committed may be acknowledged after it.
         let own = match owner {
             Owner::Own(number) => map.shard(number).map(|place| (number, place)),
             _ => None,
@@ -103,7 +103,7 @@ impl World {
         let floor = &mut self.oracle.floor[usize::from(op.key)];
         *floor = value.write.max(*floor);
         let replicated = self.swarm.settings.acknowledge == Acknowledge::Replica;
-        // Who handed the slot on before the answer left needs it no more, nor do the replicas there.
+        // If the slot migrated before the reply was sent, check its new shard.
         let mut places = map.shards.iter();
         let holder = places.find(|place| place.slots.contains(slot_of(op.key)));
         if let Some(place) = holder.filter(|_| replicated && own.is_some()) {
@@ -111,7 +111,7 @@ impl World {
         }
     }
 
-    /// Whoever may be promoted holds what is acknowledged.
+    /// Checks that every failover candidate has an acknowledged write.
     fn judge_copies(&mut self, place: &Shard, key: u8, value: Value) {
         let now = self.now();
         for other in &mut self.places {
@@ -119,7 +119,7 @@ impl World {
             let Some(process) = process.filter(|it| place.has_in_sync(it.node.id())) else {
                 continue;
             };
-            // One that has not heard yet that it has the slot cannot be asked.
+            // A node that does not serve the slot yet cannot be read.
             let held = process.store.read(key, now);
             assert!(
                 process.node.is_whole() && held.is_none_or(|held| held.write >= value.write),
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// The map has changed: what a new primary may have lost is lost.
+    /// Checks a map change, and lowers the floors for writes that a failover is allowed to lose.
     pub(super) fn judge_map(&mut self, before: &Map) {
         let now = self.now();
         let map = self.group.map.clone();
@@ -143,7 +143,7 @@ impl World {
         }
         for (place, old) in map.shards.iter().zip(&before.shards) {
             let handed = old.gives.is_some() && place.gives.is_none();
-            self.counters.add_if("slots that changed hands", handed);
+            self.counters.add_if("slot migrations", handed);
             if place.epoch == old.epoch {
                 continue;
             }
@@ -153,7 +153,7 @@ impl World {
                 .as_ref()
                 .is_some_and(|id| !map.layout.keeps(&id.name));
             self.counters
-                .add_if("primaries that gave way", gave_way && !emptied);
+                .add_if("surplus primaries replaced", gave_way && !emptied);
             if emptied {
                 self.judge_emptied(place, old);
             }
@@ -173,11 +173,11 @@ impl World {
                 }
             }
             self.counters
-                .add_if("other primaries", old.epoch > 0 && !emptied);
+                .add_if("failovers", old.epoch > 0 && !emptied);
         }
     }
 
-    /// A node is taken away since nothing rests on it.
+    /// Checks that a node removed by the operator holds no shard.
     pub(super) fn judge_departure(&self, at: usize) {
         let Some(id) = self.id(at) else { return };
         let holds = |(_, place): &(u32, &Shard)| {
@@ -186,7 +186,7 @@ impl World {
         let held = (0..).zip(&self.group.map.shards).find(holds);
         assert!(
             held.is_none(),
-            "departure: {id} is taken away, and holds shard {:?}",
+            "departure: {id} is removed while it holds shard {:?}",
             held.map(|(number, _)| number)
         );
     }
@@ -209,6 +209,6 @@ impl World {
             place.epoch
         );
         self.counters
-            .add_if("shards that lost all their holders", old.epoch > 0);
+            .add_if("shards that restarted empty", old.epoch > 0);
     }
 }

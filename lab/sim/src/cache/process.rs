@@ -1,4 +1,4 @@
-//! A node's place: its name, its clock, and the process that runs there, if one does.
+//! Simulated hosts: a name, a clock and at most one running process.
 
 use std::time::Duration;
 
@@ -10,22 +10,22 @@ use super::client::Op;
 use super::store::{Store, Value};
 use crate::queue::Time;
 
-/// See the module.
+/// A host. It outlives the processes that run on it.
 #[derive(Debug)]
 pub struct Place {
     pub name: Name,
     pub zone: String,
-    /// How fast its clock runs, in millionths.
+    /// The clock's rate, in millionths.
     pub speed: u64,
     /// How far its wall clock is ahead, in milliseconds.
     pub wall_ahead: u64,
-    /// How many processes it had.
+    /// The number of processes started so far.
     pub life: u64,
     pub paused_until: Time,
     pub process: Option<Process>,
 }
 
-/// A reply that waits.
+/// A reply that waits for its barrier.
 #[derive(Debug)]
 pub struct Held {
     pub client: usize,
@@ -35,18 +35,18 @@ pub struct Held {
     pub owner: Owner,
 }
 
-/// Whose the key was, by the latest map, when a request was executed.
+/// The key's owner in the committed map when a request was executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// The node's shard, of this number.
     Own(u32),
-    /// The node's shard, which has given everything away since, and is no more.
+    /// The node's shard, which has since migrated all its slots and been removed.
     Gone,
     /// Another shard's.
     Another,
 }
 
-/// A process: what it holds goes with it.
+/// A running process. Its data is lost when it exits.
 #[derive(Debug)]
 pub struct Process {
     pub started: Time,
@@ -59,14 +59,14 @@ pub struct Process {
 }
 
 impl Place {
-    /// What its boot-time clock shows: it begins anywhere.
+    /// The boot-time clock's reading. Its origin is arbitrary.
     pub fn clock(&self, now: Time) -> Duration {
         let started = self.process.as_ref().map_or(0, |process| process.started);
         let age = (now - started) as u128 * u128::from(self.speed) / 1_000_000;
         Duration::from_micros(age as u64) + Duration::from_secs(self.life)
     }
 
-    /// When its clock will show this.
+    /// The simulation time at which the clock has this reading.
     pub fn time_of(&self, clock: Duration, now: Time) -> Time {
         let left = clock.saturating_sub(self.clock(now)).as_micros();
         now + (left * 1_000_000 / u128::from(self.speed)) as Time + 1

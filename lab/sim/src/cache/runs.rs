@@ -1,4 +1,4 @@
-//! The simulation as any other.
+//! The [`Simulation`] implementation of the cache cluster.
 
 use super::Cache;
 use super::world::simulate;
@@ -6,25 +6,25 @@ use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
-/// What a long run must have reached.
+/// The counters that a long run must reach.
 const DEMANDED: [&str; 29] = [
     "writes acknowledged",
     "reads",
     "stale reads",
     "requests redirected",
-    "requests without an answer",
+    "request timeouts",
     "requests refused without a lease",
     "writes refused without replicas",
-    "replies withheld for good",
+    "replies discarded",
     "primaries",
-    "other primaries",
-    "shards that lost all their holders",
-    "partial synchronisations",
-    "full synchronisations begun",
-    "full synchronisations ended",
-    "copies of what had changed",
-    "leaders of the group",
-    "proposals of which nothing is known",
+    "failovers",
+    "shards that restarted empty",
+    "partial resyncs",
+    "full resyncs started",
+    "snapshots completed",
+    "slot resyncs",
+    "Raft leader changes",
+    "proposals with unknown outcome",
     "messages lost",
     "messages delivered twice",
     "messages delivered after newer ones",
@@ -32,11 +32,11 @@ const DEMANDED: [&str; 29] = [
     "crashes of many at once",
     "partitions",
     "links cut in one direction only",
-    "processes stopped for a while",
-    "processes that ended as they should",
-    "slots that changed hands",
-    "nodes that were needed no more",
-    "primaries that gave way",
+    "process pauses",
+    "graceful shutdowns",
+    "slot migrations",
+    "nodes scaled in",
+    "surplus primaries replaced",
 ];
 
 impl Simulation for Cache {

@@ -1,5 +1,5 @@
-//! What a process holds: the engine that ships, asked in the words of its clients. Values are the numbers of the writes that
-//! made them, so that one that is applied twice, or not at all, is seen.
+//! A process's data: the real engine, accessed with Redis commands. Values consist of write numbers, so a lost or duplicated
+//! write is detected.
 
 use quorate_cache_core::cluster::member::Data;
 use quorate_cache_core::{Engine, Millis, Outcome, Session, Settings, slot};
@@ -8,25 +8,25 @@ use quorate_resp::Request;
 use crate::queue::Time;
 use crate::trace::fingerprint;
 
-/// How many keys clients use: more than there are pieces of a copy on their way, so that it is written to meanwhile.
+/// The number of keys. It exceeds the send window, so that writes overlap a snapshot.
 pub const KEYS: u8 = 32;
-/// From this one on they expire.
+/// Keys from this number on have a TTL.
 const EXPIRING: u8 = 28;
-/// When a simulation begins, in milliseconds since the epoch.
+/// The wall-clock time at the start, in Unix milliseconds.
 const BEGINNING: Millis = 1_700_000_000_000;
 /// How far a wall clock may be ahead, in milliseconds.
 pub const WALL_SKEW: Millis = 20;
 
-/// What a key holds.
+/// A summary of a key's value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Value {
-    /// The latest write's number: they count up in the order in which they were executed anywhere.
+    /// The latest write's number. Numbers increase in global execution order.
     pub write: u64,
-    /// A hash of all of it.
+    /// A hash of the whole value.
     pub sum: u64,
 }
 
-/// See the module.
+/// An engine with its wall-clock offset.
 #[derive(Debug)]
 pub struct Store {
     pub engine: Engine,
@@ -44,7 +44,7 @@ pub fn slot_of(number: u8) -> u16 {
     slot::of(key(number).as_bytes())
 }
 
-/// Whether a key's values live for a short while only.
+/// Whether a key has a short TTL.
 pub fn expires(number: u8) -> bool {
     number >= EXPIRING
 }
@@ -64,7 +64,7 @@ impl Store {
         }
     }
 
-    /// What the node is given.
+    /// The node's handle to the engine.
     pub fn data(&mut self, now: Time) -> Data<'_> {
         Data {
             now: self.wall(now),
@@ -76,7 +76,7 @@ impl Store {
         BEGINNING + self.ahead + now / 1000
     }
 
-    /// Writes a value, or more to the one that is there; `None` if the key is elsewhere.
+    /// Sets or appends to a value. Returns `None` if the slot is not served here.
     pub fn write(
         &mut self,
         number: u8,
@@ -95,7 +95,7 @@ impl Store {
         self.run(&words, now).map(drop)
     }
 
-    /// What a key holds; `None` if it is elsewhere.
+    /// Reads a key. Returns `None` if the slot is not served here.
     pub fn read(&mut self, number: u8, now: Time) -> Option<Value> {
         let reply = self.run(&["GET", &key(number)], now)?;
         let mut lines = reply.split("\r\n").skip(1);

@@ -1,4 +1,4 @@
-//! What a seed's simulation is like: each seed turns a random subset of the faults off.
+//! Swarm testing: each seed picks the cluster's size and a random subset of the faults.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ const DRIFT_PERCENT: u32 = 5;
 /// The faults and sizes of one simulation.
 #[derive(Clone, Debug)]
 pub struct Swarm {
-    /// What every node is told.
+    /// The settings of every node.
     pub settings: Settings,
-    /// What there shall be first.
+    /// The initial layout.
     pub layout: Layout,
-    /// How often there shall be another number of shards and replicas.
+    /// The number of layout changes.
     pub scales: u32,
-    /// How many shards there may be.
+    /// The maximum number of shards.
     pub most_shards: u32,
-    /// How few and how many replicas each may have.
+    /// The minimum and maximum replicas per shard.
     pub replicas: (u32, u32),
     /// How many clients there are.
     pub clients: usize,
@@ -32,32 +32,32 @@ pub struct Swarm {
     pub fault_every: Time,
     /// The mean time that a client waits between two requests.
     pub think: Time,
-    /// What happens to messages between nodes.
+    /// The rates of message loss, duplication and delay.
     pub network: Odds,
     /// Links between nodes are cut.
     pub partitions: bool,
     /// Links are also cut in one direction only.
     pub one_way: bool,
-    /// Processes die, and with them what they hold.
+    /// Processes crash and lose their data.
     pub crashes: bool,
-    /// Processes end as they should.
+    /// Processes restart gracefully.
     pub restarts: bool,
     /// Many processes die at once.
     pub outages: bool,
-    /// Processes are stopped for a while and do not notice.
+    /// Processes are paused without noticing.
     pub pauses: bool,
-    /// The group's leader changes without need.
+    /// The Raft leader changes spontaneously.
     pub leaders: bool,
-    /// The group does not say what became of a proposal, and applies it later or never.
+    /// Proposals have unknown outcomes, and are applied later or never.
     pub doubts: bool,
     /// Clocks run at different speeds.
     pub skew: bool,
-    /// One process dies, once, and nothing else happens: nothing that was acknowledged may be lost.
+    /// A single crash is the only fault, so no acknowledged write may be lost.
     pub one_crash: bool,
 }
 
 impl Swarm {
-    /// Draws one.
+    /// Draws a random configuration.
     pub fn draw(rng: &mut Rng) -> Self {
         let shards = rng.u32(1..=3);
         let replicas = rng.u32(0..=2);
@@ -128,14 +128,14 @@ impl Swarm {
         }
     }
 
-    /// How many nodes there may be.
+    /// The maximum number of nodes.
     pub fn nodes(&self) -> usize {
         let nodes = |replicas| self.shards(replicas).1 * (1 + replicas);
         let most = (self.replicas.0..=self.replicas.1).map(nodes).max();
         most.unwrap_or(0) as usize
     }
 
-    /// How few and how many shards there may be with so many replicas: those who vote always stay.
+    /// The minimum and maximum number of shards for a replica count. The Raft voters must always remain.
     pub fn shards(&self, replicas: u32) -> (u32, u32) {
         let voters = self.settings.group.len() as u32;
         let least = voters.div_ceil(1 + replicas);
@@ -146,7 +146,7 @@ impl Swarm {
     pub fn speed(&self, rng: &mut Rng) -> u64 {
         let half = u64::from(DRIFT_PERCENT) * 10_000 / 2 - 700;
         match self.skew {
-            // The extremes are where it matters.
+            // Bugs show at the extremes.
             true if rng.bool() => 1_000_000 - half + 2 * half * rng.u64(..2),
             true => 1_000_000 - half + rng.u64(..=2 * half),
             false => 1_000_000,

@@ -1,4 +1,4 @@
-//! One simulation: the event loop, and how nodes run.
+//! The simulation's event loop, and the driver of its nodes and controllers.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
 use crate::trace::{Trace, fingerprint};
 
-/// Runs one simulation to its end. Panics when a property does not hold; `print` says everything that happens.
+/// Runs one simulation. Panics if a property is violated. `print` traces every event.
 pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     let mut world = World::new(seed, print);
     world.begin();
@@ -36,74 +36,74 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     }
 }
 
-/// What happens. `life` is the process that it happens to: it is past when that has ended.
+/// A simulation event. `at` is a host's index. `life` is a process generation: the event is dropped if that has exited.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// A process runs: it ends its round, and replies may leave.
+    /// A process ends its round and releases replies.
     Wake { at: usize, life: u64 },
-    /// A message comes.
+    /// A message arrives.
     Deliver { at: usize, message: Envelope },
     /// A node learns that it cannot reach another.
     Lost { at: usize, life: u64, name: Name },
-    /// A controller hears from the group.
+    /// A controller gets an input from the group or the operator.
     Control {
         at: usize,
         life: u64,
         input: control::Input,
     },
-    /// Something happens in the group: see there.
+    /// An event of the group model.
     Group(super::group::Event),
     /// A process starts.
     Start { at: usize },
-    /// A process that was asked to end had its time.
+    /// A process's shutdown grace period ends.
     Kill { at: usize, life: u64 },
-    /// A client does something.
+    /// A client starts a request.
     Client { client: usize },
-    /// A client's request comes to a node.
+    /// A request arrives at a node.
     Request { client: usize, op: Op, at: usize },
-    /// A client is answered.
+    /// A reply arrives at a client.
     Answer {
         client: usize,
         op: Op,
         answer: super::client::Answer,
     },
-    /// A client has waited long enough.
+    /// A client's request times out.
     GiveUp { client: usize, number: u64 },
-    /// A fault happens.
+    /// A fault is injected.
     Fault,
-    /// The network's cuts are mended.
+    /// A network partition heals.
     Mend,
-    /// There shall be another number of shards.
+    /// The desired layout changes.
     Scale,
-    /// Whoever runs the nodes looks at the cluster.
+    /// The operator reconciles.
     Operate,
-    /// It saw this.
+    /// The operator receives a map.
     Observed { map: Arc<Map> },
     /// Faults end.
     EndOfFaults,
-    /// Whether all is well is looked at.
+    /// Liveness is checked.
     Check,
 }
 
-/// How far the simulation is.
+/// The phase of a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
-    /// Anything may fail.
+    /// Faults are injected.
     Faults,
-    /// Nothing fails any more; clients go on.
+    /// Faults have ended, and clients continue.
     Healing,
     /// Clients have stopped.
     Draining,
-    /// All that was demanded has come.
+    /// The cluster has converged.
     Over,
 }
 
 pub(super) struct World {
     pub rng: Rng,
     pub swarm: Swarm,
-    /// What there shall be.
+    /// The desired layout.
     pub layout: Layout,
-    /// How many nodes there are: the first ones.
+    /// The number of hosts in use, from the first.
     pub nodes: usize,
     pub queue: Queue<Event>,
     pub network: Network,
@@ -158,7 +158,7 @@ impl World {
         for client in 0..self.clients.len() {
             self.queue.at(ms(100), Event::Client { client });
         }
-        // The first primaries appear without faults, so that there is something to lose.
+        // Elect the first primaries without faults, so that there is data to lose.
         self.queue.at(ms(600), Event::Fault);
         let end = ms(600) + self.swarm.faults_for;
         for _ in 0..self.swarm.scales {
@@ -211,7 +211,7 @@ impl World {
         }
     }
 
-    /// A process that is stopped takes everything in later, in the same order.
+    /// When an event's process resumes, if it is paused. Its events are delayed in order.
     fn paused(&self, event: &Event) -> Option<Time> {
         let (Event::Wake { at, .. }
         | Event::Deliver { at, .. }
@@ -242,7 +242,7 @@ impl World {
         self.poke(at, now);
     }
 
-    /// A process dies, and what it held is gone.
+    /// Kills a process, which loses its data.
     pub fn kill(&mut self, at: usize) {
         let now = self.now();
         let place = &mut self.places[at];
@@ -254,7 +254,7 @@ impl World {
         }
     }
 
-    /// Lets a process run at a time, or earlier if it was to run earlier.
+    /// Schedules a process to run at a time, unless it is already due earlier.
     pub fn poke(&mut self, at: usize, time: Time) {
         let place = &mut self.places[at];
         let Some(process) = &mut place.process else {
@@ -267,7 +267,7 @@ impl World {
         }
     }
 
-    /// The end of a round: replicas are fed, and only then is looked which replies may leave.
+    /// Ends a round: sends to the replicas first, and then releases replies.
     fn wake(&mut self, at: usize, life: u64) {
         let now = self.now();
         if !self.lives(at, life) {
@@ -307,7 +307,7 @@ impl World {
         self.poke(at, time.max(now + 100));
     }
 
-    /// Replies leave, wait, or are never seen.
+    /// Sends, keeps or discards each pending reply.
     fn release(&mut self, at: usize) {
         let clock = self.places[at].clock(self.now());
         let Some(process) = &mut self.places[at].process else {
@@ -320,7 +320,7 @@ impl World {
             .retain_mut(|held| match node.verdict(held.barrier, clock) {
                 Verdict::Wait => true,
                 Verdict::Gone => {
-                    self.counters.add("replies withheld for good");
+                    self.counters.add("replies discarded");
                     false
                 }
                 Verdict::Go => {
@@ -333,7 +333,7 @@ impl World {
         }
     }
 
-    /// Gives a node something to take in.
+    /// Gives a node an input.
     pub fn give(&mut self, at: usize, input: Input) {
         let now = self.now();
         let clock = self.places[at].clock(now);
@@ -354,13 +354,13 @@ impl World {
                 Effect::Send { to, message } => self.send(at, &to, message),
                 Effect::Role(role) => self.became(at, role),
                 Effect::Left => {
-                    self.counters.add("processes that ended as they should");
+                    self.counters.add("graceful shutdowns");
                     self.kill(at);
                     let delay = ms(self.rng.u64(..100));
                     self.queue.after(delay, Event::Start { at });
                 }
                 Effect::End(why) => {
-                    self.counters.add("processes that had to end");
+                    self.counters.add("fatal exits");
                     let name = &self.places[at].name;
                     let now = self.queue.now();
                     self.trace
@@ -387,7 +387,7 @@ impl World {
         let now = self.now();
         let Some(from) = self.id(at) else { return };
         let Some(target) = self.places.iter().position(|place| place.name == *to) else {
-            panic!("{from} sends to {to}, which is nobody")
+            panic!("{from} sends to {to}, which does not exist")
         };
         self.note(&message);
         let mut message = Envelope { from, message };
@@ -428,10 +428,10 @@ impl World {
         use quorate_cache_core::cluster::Piece;
         if let Message::Stream(Stream::Feed { piece, .. }) = message {
             match piece {
-                Piece::Resume { .. } => self.counters.add("partial synchronisations"),
-                Piece::Begin { .. } => self.counters.add("full synchronisations begun"),
-                Piece::Renew { .. } => self.counters.add("copies of what had changed"),
-                Piece::Whole => self.counters.add("full synchronisations ended"),
+                Piece::Resume { .. } => self.counters.add("partial resyncs"),
+                Piece::Begin { .. } => self.counters.add("full resyncs started"),
+                Piece::Renew { .. } => self.counters.add("slot resyncs"),
+                Piece::Whole => self.counters.add("snapshots completed"),
                 _ => {}
             }
         }
@@ -453,7 +453,7 @@ impl World {
         }
     }
 
-    /// Gives a controller something to take in.
+    /// Gives a controller an input.
     pub fn control(&mut self, at: usize, input: control::Input) {
         let clock = self.places[at].clock(self.now());
         let process = self.places[at].process.as_mut();
@@ -472,13 +472,13 @@ impl World {
         self.sleep(at);
     }
 
-    /// The process there.
+    /// The id of a host's running process.
     pub fn id(&self, at: usize) -> Option<Id> {
         let process = self.places[at].process.as_ref();
         process.map(|process| process.node.id().clone())
     }
 
-    /// Keeps a reply until it may leave.
+    /// Queues a reply until its barrier holds.
     pub fn hold(&mut self, at: usize, held: Held) {
         if let Some(process) = &mut self.places[at].process {
             process.replies.push(held);
@@ -496,7 +496,7 @@ fn role_number(role: Role) -> u64 {
     }
 }
 
-/// In words, without the map.
+/// A message for the trace, with a map reduced to its version.
 fn brief(message: &Message) -> String {
     use quorate_cache_core::cluster::Tell;
     match message {

@@ -1,4 +1,4 @@
-//! Argo Rollouts: a run judges the revisions that it names. It may be late, may fail to measure, and may be seen late.
+//! A model of Argo Rollouts' AnalysisRuns. A run may finish late, fail to measure, or reach the operator's cache late.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use serde_json::{Value, json};
 use super::world::World;
 use crate::rollout::{ANALYSE_SECONDS, Answered};
 
-/// By name.
+/// AnalysisRuns by name.
 pub(super) type Runs = BTreeMap<String, Run>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Run {
     object: Value,
-    /// Those that it asks for.
+    /// The revisions in its query.
     revisions: Vec<String>,
-    /// When the operator's cache has it, until when it counts, and when it says what it found.
+    /// When the operator's cache sees the run. It measures until `measures_until`, and reports its result at `ends`.
     seen: i64,
     until: i64,
     ends: i64,
@@ -44,14 +44,14 @@ impl Run {
 }
 
 impl World {
-    /// What the operator sees of it.
+    /// The operator's view of Argo Rollouts.
     pub(super) fn argo(&self) -> Argo {
         let named = self.runs.as_ref().zip(analysis_run(&self.api.resource));
         let run = named.and_then(|(runs, name)| runs.get(name)?.at(self.now));
         Argo::of(self.runs.is_some(), Some("http://prometheus".into()), None).with(run)
     }
 
-    /// Unless there is one of its name.
+    /// Creates a run, unless one with its name exists.
     pub(super) fn make_run(&mut self, run: &AnalysisRun) {
         let object = json!(run);
         let metrics = object["spec"]["metrics"].as_array();
@@ -78,7 +78,7 @@ impl World {
         }
     }
 
-    /// Prometheus counts what members answer.
+    /// Adds the members' requests and errors to the running analyses, as Prometheus would.
     pub(super) fn scrape(&mut self) {
         let runs = self.runs.iter_mut().flat_map(Runs::values_mut);
         for run in runs.filter(|run| self.now < run.until) {

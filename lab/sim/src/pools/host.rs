@@ -1,4 +1,4 @@
-//! The engine's host: the operator may be killed before and after each effect, and what it sends may be lost.
+//! The simulated [`Host`] of the reconciler. The operator may be killed around any effect, and its requests may be lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,17 +14,17 @@ use serde_json::Value;
 use super::world::World;
 use crate::operator::nodes::timestamp;
 
-/// Whether a write was carried out.
+/// Whether a fault strikes before or after a write takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Before,
     After,
 }
 
-/// A write of the operator that fails, and whether the operator dies of it.
+/// An injected failure of one operator write, which may also kill the operator.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hit {
-    /// Which, from 1.
+    /// The write's number, from 1.
     pub write: u32,
     pub side: Side,
     pub kills: bool,
@@ -48,7 +48,7 @@ impl<'w> SimHost<'w> {
         }
     }
 
-    /// Between any two effects the operator may die.
+    /// Randomly kills the operator between two effects.
     fn may_die(&mut self) -> Result<(), Failure> {
         self.killed |= self.world.faults_allowed() && self.world.rng.u32(..1000) < 4;
         if self.killed {
@@ -58,7 +58,7 @@ impl<'w> SimHost<'w> {
         Ok(())
     }
 
-    /// Before a write, and after it.
+    /// Injects faults. It is called before and after each write.
     fn moment(&mut self, side: Side) -> Result<(), Failure> {
         let world = &mut *self.world;
         world.writes += u32::from(side == Side::Before);
@@ -99,7 +99,7 @@ impl<'w> SimHost<'w> {
             .unwrap_or_default()
             .to_owned();
         let (shown, world) = (self.metrics(&resource), &*self.world);
-        // Who is paged since requests fail has it corrected, if the operator does not.
+        // Failing requests burn the error budget. The user is paged and reverts, unless the operator rolls back.
         let burns = world.members.err() && world.user.is_bad();
         Snapshot {
             observed: Observed {
@@ -117,7 +117,7 @@ impl<'w> SimHost<'w> {
         }
     }
 
-    /// Each pod's document; often that of an earlier pod of its name, with its time.
+    /// Each pod's status. Under faults it is often the stale status of an earlier pod with that name, with its old timestamp.
     fn ask(&mut self) -> BTreeMap<String, Answer> {
         let world = &mut *self.world;
         let (faults, mut of_earlier) = (world.faults_allowed(), false);
@@ -146,7 +146,7 @@ impl<'w> SimHost<'w> {
             .collect()
     }
 
-    /// What members show Prometheus, while that is asked for.
+    /// The members' metrics, if an analysis needs them.
     fn metrics(&self, resource: &Value) -> BTreeMap<String, String> {
         let world = &*self.world;
         if !is_analysed(resource) {
@@ -214,7 +214,7 @@ impl<'w> SimHost<'w> {
                 }
                 answer.map_err(Failure::Refused)?;
             }
-            // No volume grows here.
+            // This simulation never expands volumes.
             Action::GrowClaim { .. } | Action::OwnPod { .. } | Action::OrphanSet { .. } => {
                 world.hold(Err(format!("{} was not to be expected", action.name())));
             }
@@ -308,7 +308,7 @@ impl Host for SimHost<'_> {
             return Err(Failure::Conflict("the resource".into()));
         }
         let world = &mut *self.world;
-        // A good version the user tries again.
+        // The user retries a good version, so only bad ones count as rejected.
         if world.user.is_bad() {
             world.judge.note_rejected(&status["rollout"]);
         }

@@ -1,4 +1,4 @@
-//! What no act of the operator may do, by what it could know when it looked last.
+//! Safety checks of the operator's actions, against what it could know at its last observation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,30 +13,30 @@ use super::members::Members;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Judge {
-    /// Who served at the last look, with its UID.
+    /// The pods that were serving at the last observation.
     serving: BTreeSet<String>,
-    /// Who said that it had no work in hand.
+    /// The pods that reported no restart blockers.
     idle: BTreeSet<String>,
-    /// Who said that others need it.
+    /// The pods that reported a blocker with `is_needed`.
     pub needed: BTreeSet<String>,
     running: BTreeSet<String>,
     healthy: BTreeSet<Id>,
     led: bool,
     configuration: Option<Configuration>,
-    /// How many members each StatefulSet was to have.
+    /// The desired replicas per StatefulSet.
     pub wanted: BTreeMap<String, i32>,
-    /// Pods that the operator took away, with their UIDs: they are not back yet.
+    /// The pods that the operator has deleted and that are not back yet, with their UIDs.
     away: BTreeMap<String, String>,
-    /// The image that was taken back last, with the generation of the spec that asked for it.
+    /// The image of the last rollback, with the spec generation that requested it.
     rejected: Option<(i64, String)>,
     pub drains: bool,
-    /// Another hand interferes: what follows is not the operator's doing.
+    /// Set when a test edits objects behind the operator's back, so that violations are not the operator's fault.
     pub is_blind: bool,
 }
 
 impl Judge {
     pub fn look(&mut self, api: &Api, members: &Members, idle: BTreeSet<String>, now: i64) {
-        // A member of a group counts by its own account.
+        // A Raft member counts only if it reports its own status.
         let is_silent = |pod: &String| {
             let process = members.processes.get(pod);
             members.all.is_grouped(pod) && process.is_some_and(|process| process.silent > now)
@@ -57,7 +57,7 @@ impl Judge {
         self.configuration = members.all.group.configuration().cloned();
     }
 
-    /// Of a status that is written.
+    /// Records the rejected image from a status write.
     pub fn note_rejected(&mut self, rollout: &Value) {
         let progress = &rollout["progress"];
         if progress["phase"] == "RolledBack" {
@@ -71,7 +71,7 @@ impl Judge {
         ordinal(set_of(pod), pod).is_some_and(|ordinal| ordinal < wanted)
     }
 
-    /// Who is back, or is gone and wanted no more. Who left a set that shrank is missing only when it grows again.
+    /// Drops disrupted pods that are back, or gone and unwanted. A scaled-in pod is missing only once its set grows again.
     pub fn watch(&mut self, api: &Api, members: &Members, now: i64) {
         let mut away = std::mem::take(&mut self.away);
         away.retain(|name, uid| {
@@ -85,10 +85,10 @@ impl Judge {
         self.away = away;
     }
 
-    /// A StatefulSet is about to be applied.
+    /// Checks a StatefulSet that is about to be applied.
     ///
     /// # Errors
-    /// What may not be.
+    /// Describes the violation.
     pub fn apply(&self, api: &Api, members: &Members, wanted: &StatefulSet) -> Result<(), String> {
         let set = wanted.metadata.name.clone().unwrap_or_default();
         let Some(living) = api.sets.get(&set).filter(|_| !self.is_blind) else {
@@ -98,7 +98,7 @@ impl Judge {
             && *generation == api.generation()
             && image(wanted) == Some(rejected)
         {
-            return Err(format!("{set} is to run {rejected}, which was taken back"));
+            return Err(format!("{set} is to run {rejected}, which was rolled back"));
         }
         let grouped = members.all.is_set_of_group(&set);
         let leaving: Vec<_> = (replicas(wanted)..replicas(living))
@@ -108,7 +108,7 @@ impl Judge {
             let knows_work = self.drains && self.running.contains(pod) && !self.idle.contains(pod);
             if knows_work {
                 return Err(format!(
-                    "{pod} is scaled in, and nobody asked whether it has work in hand"
+                    "{pod} is scaled in without being drained"
                 ));
             }
             let seats = self.configuration.iter().flat_map(|c| &c.seats);
@@ -150,7 +150,7 @@ impl Judge {
             return Ok(());
         };
         if members.all.has_group() && !self.led {
-            return Err(format!("{set} loses a member while nobody leads"));
+            return Err(format!("{set} loses a member while the group has no leader"));
         }
         let mut others = (0..replicas(living)).map(|o| pod_name(&set, o));
         let is_missing = |pod: &String| self.is_wanted(pod) && !self.serving.contains(pod);
@@ -161,7 +161,7 @@ impl Judge {
     }
 
     /// # Errors
-    /// When the group is no quorum without it.
+    /// The group would lose its quorum without this pod.
     pub fn may_restart(&self, members: &Members, pod: &str) -> Result<(), String> {
         let (Some(in_force), Some(id)) = (&self.configuration, members.all.id_of(pod)) else {
             return Ok(());
@@ -184,17 +184,17 @@ impl Judge {
         ))
     }
 
-    /// A pod goes by the operator's will.
+    /// Records that the operator deletes a pod.
     ///
     /// # Errors
-    /// When another one of its pool is away by it.
+    /// Another pod of the same pool is still disrupted.
     pub fn take(&mut self, api: &Api, members: &Members, pod: &str) -> Result<(), String> {
         let Some(uid) = api.pods.get(pod).and_then(|pod| pod.metadata.uid.clone()) else {
             return Ok(());
         };
         let beyond = api.sets.get(set_of(pod)).map_or(0, replicas);
         let leaves = ordinal(set_of(pod), pod).is_none_or(|ordinal| ordinal >= beyond);
-        // What is too many anyway is missed by nobody, and its leaving is one at a time.
+        // Removing a surplus Raft member is no disruption. Other surplus pods must leave one at a time.
         let missed = if leaves {
             !members.all.is_grouped(pod)
         } else {
@@ -203,7 +203,7 @@ impl Judge {
         if !self.serving.contains(pod) || !missed || self.is_blind {
             return Ok(());
         }
-        // A revision goes down the ordinals of a group; a repair further down is a matter of its quorum.
+        // A group is upgraded from the highest ordinal down. A repair at a lower ordinal is covered by the quorum check.
         let number = |pod: &str| ordinal(set_of(pod), pod);
         let counts = |other: &&String| {
             let above = !members.all.is_grouped(pod) || number(other) > number(pod);
@@ -212,7 +212,7 @@ impl Judge {
         let beside = self.away.keys().find(counts).cloned();
         self.away.insert(pod.to_owned(), uid);
         match beside {
-            Some(other) => Err(format!("{pod} is taken away, and {other} is not back")),
+            Some(other) => Err(format!("{pod} is deleted while {other} is not back")),
             None => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! The kubelets: each member is ready a while after its pod was made, may crash, and may have work in hand.
+//! Simulated kubelets and members. A member becomes ready some time after its pod is created, and may crash or be busy.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(super) struct Process {
     starts: i64,
     ends: Option<i64>,
     version: String,
-    /// Until when it has work in hand, the operator does not reach it, and it takes no work since it was asked to drain.
+    /// Until when it has a restart blocker, is unreachable for the operator, and is unready after a drain request.
     pub busy: i64,
     pub silent: i64,
     drained: i64,
@@ -28,9 +28,9 @@ pub(super) struct Process {
 
 #[derive(Clone, Debug)]
 pub(super) struct Members {
-    /// What they are and say.
+    /// The fake members and their Raft group.
     pub all: testing::Members,
-    /// By pod, whether they run or not.
+    /// Processes by pod name, whether running or not.
     pub processes: BTreeMap<String, Process>,
 }
 
@@ -42,10 +42,10 @@ impl Members {
         }
     }
 
-    /// Time goes on for kubelets, processes and the group.
+    /// Advances the kubelets, the processes and the group.
     ///
     /// # Errors
-    /// When the group lost what it had committed.
+    /// The group has lost committed entries.
     pub fn step(&mut self, api: &mut Api, rng: &mut Rng, now: i64) -> Result<(), String> {
         for (name, pod) in &api.pods {
             let pod_uid = pod.metadata.uid.clone().unwrap_or_default();
@@ -92,7 +92,7 @@ impl Members {
         }
     }
 
-    /// Clients ask everyone that serves.
+    /// Counts client requests on every ready member.
     fn answer(&mut self, now: i64) {
         let leader = self.all.group.leader;
         let errs = |process: &Process| process.version.ends_with(ERRS);
@@ -111,18 +111,18 @@ impl Members {
         }
     }
 
-    /// What a member that runs has answered, if the operator reaches it.
+    /// A running member's request counts, if the operator can reach it.
     pub fn answered(&self, pod: &str, now: i64) -> Option<Answered> {
         let process = self.processes.get(pod).filter(|p| p.silent <= now)?;
         self.all.is_running(pod).then_some(process.answered)
     }
 
-    /// Whether clients get errors from anybody.
+    /// Whether any running member returns errors.
     pub fn err(&self) -> bool {
         self.all.running().any(|pod| self.errs(pod))
     }
 
-    /// Whether its version is one that answers with errors.
+    /// Whether a pod runs a version that returns errors.
     pub fn errs(&self, pod: &str) -> bool {
         let process = self.processes.get(pod);
         process.is_some_and(|process| process.version.ends_with(ERRS))
@@ -141,13 +141,13 @@ impl Members {
         }
     }
 
-    /// Whether it serves, and was not asked to drain a moment ago.
+    /// Whether a member is ready and not recently drained.
     pub fn is_ready(&self, pod: &str, now: i64) -> bool {
         let process = self.processes.get(pod);
         process.is_some_and(|process| process.drained <= now) && self.all.is_ready(pod)
     }
 
-    /// The member's document, or why there is none.
+    /// The member's status, or the connection error.
     pub fn status(&self, pod: &str, now: i64) -> Result<MemberStatus, String> {
         let (process, document) = (self.processes.get(pod), self.all.document(pod));
         let (process, document) = process.zip(document).ok_or("connection refused")?;
@@ -166,7 +166,7 @@ impl Members {
         })
     }
 
-    /// A process dies and comes back on the same disk.
+    /// Crashes a process. It restarts on the same disk.
     pub fn crash(&mut self, pod: &str, now: i64, rng: &mut Rng) {
         if let Some(process) = self.processes.get_mut(pod) {
             self.all.stop(pod);
@@ -175,10 +175,10 @@ impl Members {
         }
     }
 
-    /// A request arrives at a member.
+    /// Delivers an admin request to a member.
     ///
     /// # Errors
-    /// Its refusal.
+    /// The member is unreachable or refuses the request.
     pub fn deliver(
         &mut self,
         pod: &str,

@@ -1,6 +1,6 @@
-//! The operator with every kind there is, those that are for tests too: the engine and the decisions that ship, the pure model
-//! of StatefulSets, members as simple stand-ins, and faults between any two effects. What only groups can suffer is tried in
-//! [`crate::operator`]. A kind that is added to the registry is driven by all this, and by the suite in `tests`.
+//! Simulates the operator with every registered kind, including test-only ones: the real reconciler and planner, the
+//! StatefulSet model, fake members, and faults between any two effects. [`crate::operator`] covers faults specific to Raft
+//! groups. A kind added to the registry is covered by this simulation and by `tests` automatically.
 
 mod argo;
 mod host;
@@ -12,7 +12,7 @@ mod tests;
 mod user;
 mod world;
 
-/// See [`crate::Simulation`].
+/// The [`crate::Simulation`] of the operator with all kinds.
 #[derive(Debug)]
 pub struct Pools;
 

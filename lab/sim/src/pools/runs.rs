@@ -1,4 +1,4 @@
-//! One seed, and what a long run must reach.
+//! Runs one seed, and lists the coverage that a long run must reach.
 
 use quorate_plan::testing::all;
 use quorate_plan::{AnyKind, Refusal};
@@ -9,10 +9,10 @@ use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure};
 
-/// How long the world may take to become what is specified, once faults have ended; in milliseconds.
+/// The time allowed to converge after the faults end, in milliseconds.
 pub(super) const PATIENCE: i64 = 240_000;
 
-/// Beside every kind that came to what was specified, and every request and refusal that needs no other fault than those here.
+/// Required counters, in addition to one per kind, member request and refusal.
 const OTHERS: [&str; 22] = [
     "Apply",
     "DeletePod",
@@ -38,9 +38,9 @@ const OTHERS: [&str; 22] = [
     "deleted",
 ];
 
-/// Those that need a lost or damaged disk, another hand, an earlier resource or much luck: `operator` reaches them. And
-/// certificates, which no resource has here, a budget that burns while nothing else is waited for, and what is asked of a Cache in
-/// mode `Cluster`, which is none here: the tables of decisions have them.
+/// Requests and refusals that this simulation need not reach. The `operator` simulation covers those that need a lost or damaged
+/// disk, outside edits, an earlier resource or rare timing. The planner's table tests cover certificates, a burning budget with
+/// no other wait, and the requests of a Cache in mode `Cluster`.
 const ELSEWHERE: [&str; 8] = [
     Refusal::BadCertificates.name(),
     Refusal::BudgetBurns.name(),
@@ -57,7 +57,7 @@ impl Simulation for Pools {
     const UNIT: &str = "simulated ms to settle";
     type Counters = Counters;
 
-    /// One after another the seeds have each kind that there is, those that are for tests too.
+    /// Consecutive seeds cycle through all kinds, including test-only ones.
     fn simulate(seed: u64, print: bool) -> Result<Outcome<Counters>, Failure> {
         let kinds: Vec<_> = all().collect();
         let kind = kinds[usize::try_from(seed).unwrap_or(0) % kinds.len()];
@@ -75,7 +75,7 @@ impl Simulation for Pools {
                 break;
             };
             if world.now > end {
-                let what = format!("it does not end as specified: {missing} ({})", world.said());
+                let what = format!("it does not converge to the spec: {missing} ({})", world.said());
                 return Err(Failure { seed, what });
             }
         }

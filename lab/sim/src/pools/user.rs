@@ -1,4 +1,4 @@
-//! The user: what the resource asks for, and how that changes.
+//! The simulated user, who edits the resource's spec.
 
 use fastrand::Rng;
 use quorate_plan::ROLLOUT;
@@ -12,13 +12,13 @@ use crate::rollout::{ERRS, Policy, answer, is_bad};
 #[derive(Clone, Debug)]
 pub(super) struct User {
     example: &'static Example,
-    /// How many of each pool.
+    /// The number of members per pool.
     pub members: Vec<i32>,
     pub version: String,
     good: String,
     paused: bool,
     pub policy: Policy,
-    /// A bad version is taken back without the user.
+    /// The user expects the operator to roll a bad version back.
     trusts: bool,
     releases: u32,
     next: i64,
@@ -38,7 +38,7 @@ impl User {
         user
     }
 
-    /// A first spec that can be carried out.
+    /// A user with a valid initial spec.
     pub fn asks_for(example: &'static Example, members: Vec<i32>) -> Self {
         User {
             example,
@@ -62,7 +62,7 @@ impl User {
         spec
     }
 
-    /// Another version that runs.
+    /// Switches to a new working version.
     pub fn release(&mut self) {
         self.releases += 1;
         self.version = format!("1.0.{}", self.releases);
@@ -70,26 +70,26 @@ impl User {
         self.trusts = false;
     }
 
-    /// Another version that answers with errors: who analyses it finds out.
+    /// Switches to a version that returns errors, which only an analysis detects.
     pub fn slip(&mut self) {
         self.releases += 1;
         self.version = format!("1.0.{}{ERRS}", self.releases);
         self.trusts = true;
     }
 
-    /// Whether the version does not do.
+    /// Whether the requested version is broken or returns errors.
     pub fn is_bad(&self) -> bool {
         is_bad(&self.version)
     }
 
-    /// Whether nothing is left to be undone by hand.
+    /// Whether the user has nothing left to revert.
     pub fn is_content(&self) -> bool {
         !self.paused && (!self.is_bad() || self.trusts)
     }
 }
 
 impl World {
-    /// What the user does now, if anything.
+    /// Takes the user's next action, if one is due.
     pub(super) fn user_acts(&mut self) {
         if self.now < self.user.next {
             return;
@@ -99,7 +99,7 @@ impl World {
         if self.api.is_deleting() || self.answers() || content && !self.faults_allowed() {
             return;
         }
-        // Only what ran once can take a bad version's place.
+        // A rollback needs a stable version.
         let ran = !self.api.resource["status"]["stable"].is_null();
         let what = match (content, self.rng.u8(0..23)) {
             (false, turn) => {
@@ -148,7 +148,7 @@ impl World {
         self.api.edit_spec(spec);
     }
 
-    /// Answers what an upgrade asks, if it does.
+    /// Responds to a rollout that waits for the user. Returns whether there was one.
     fn answers(&mut self) -> bool {
         let said = answer(&self.api.resource["status"], &self.user.version);
         let Some((what, text)) = said else {

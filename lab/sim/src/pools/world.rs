@@ -1,4 +1,4 @@
-//! One simulated world: an API server, members, an operator, a user, and a judge.
+//! The simulated world: an API server, members, the operator, a user and a checker.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -34,27 +34,27 @@ pub(super) struct World {
     pub user: User,
     pub counters: Counters,
     controller: Controller,
-    /// Where Argo Rollouts is installed.
+    /// `None` if Argo Rollouts is not installed.
     pub runs: Option<Runs>,
-    /// What the members answered last.
+    /// Each member's latest status.
     pub answers: BTreeMap<String, Answer>,
     memory: Memory,
     pub next_round: i64,
-    /// How often the operator wrote anything, or tried to, and when it did last.
+    /// The number of the operator's attempted writes, and the time of the last.
     pub writes: u32,
     pub last_write: i64,
-    /// Which of these writes is to fail.
+    /// The write to fail.
     pub hit: Option<Hit>,
-    /// Until when faults happen.
+    /// When fault injection ends.
     pub calm_from: i64,
-    /// The first property that did not hold.
+    /// The first violated property.
     pub broken: Option<String>,
     print: bool,
     pub hash: u64,
 }
 
 impl World {
-    /// With faults from a seed.
+    /// A world with faults drawn from a seed.
     pub fn new(kind: &'static dyn AnyKind, seed: u64, print: bool) -> Self {
         let mut rng = Rng::with_seed(seed);
         let max_unavailable_gate = rng.bool();
@@ -70,7 +70,7 @@ impl World {
         world
     }
 
-    /// Without a fault but those that somebody puts into it.
+    /// A world without random faults. Tests inject their own.
     pub fn of(kind: &'static dyn AnyKind, user: User, rng: Rng) -> Self {
         let (now, names, asks) = (1_000_000, kind.names(), kind.requests());
         let resource = json!({
@@ -149,14 +149,14 @@ impl World {
         self.trace(|| words);
     }
 
-    /// The first verdict against the operator ends the seed.
+    /// Records the first violation, which ends the seed.
     pub fn hold(&mut self, verdict: Result<(), String>) {
         if let Err(what) = verdict {
             self.broken.get_or_insert(what);
         }
     }
 
-    /// A pod goes by the operator's will.
+    /// Deletes a pod on the operator's behalf.
     pub fn take(&mut self, pod: &str) {
         let judged = self.judge.take(&self.api, &self.members, pod);
         self.hold(judged);
@@ -169,7 +169,7 @@ impl World {
         self.api.delete_pod(pod, timestamp(self.now));
     }
 
-    /// 200 milliseconds.
+    /// Advances the world by 200 ms.
     pub fn tick(&mut self) {
         self.now += 200;
         self.user_acts();
@@ -196,7 +196,7 @@ impl World {
         }
     }
 
-    /// A round of the StatefulSets' controller.
+    /// Runs the StatefulSet controller once.
     fn control(&mut self, set: &str) {
         match self.api.control(set, timestamp(self.now)) {
             Ok(deleted) => deleted.iter().for_each(|pod| self.take(pod)),
@@ -247,7 +247,7 @@ impl World {
         }
     }
 
-    /// One round of the operator.
+    /// Runs one reconcile.
     pub fn operate(&mut self) {
         let mut memory = std::mem::take(&mut self.memory);
         let key = Key {
@@ -260,7 +260,7 @@ impl World {
         if host.killed {
             memory = Memory::default();
             self.answers.clear();
-            self.trace(|| "the operator starts anew".into());
+            self.trace(|| "the operator restarts".into());
         }
         self.memory = memory;
         let pause = match round {
@@ -272,7 +272,7 @@ impl World {
                 for refused in &refusals {
                     self.count(refused.refusal.name());
                 }
-                // Events bring it back before.
+                // Watch events would requeue it sooner.
                 i64::try_from(requeue_after.as_millis())
                     .unwrap_or(1000)
                     .min(1000)
@@ -287,13 +287,13 @@ impl World {
         self.next_round = self.now + pause + self.rng.i64(0..200);
     }
 
-    /// How many members each StatefulSet is to have.
+    /// The desired replicas per StatefulSet.
     pub fn wanted(&self) -> BTreeMap<String, i32> {
         let sets = self.kind.sets(NAME).into_iter();
         sets.zip(self.user.members.iter().copied()).collect()
     }
 
-    /// Why the world is not as specified; nothing when it is.
+    /// How the world differs from the spec; `None` if it matches.
     pub fn missing(&self) -> Option<String> {
         if self.api.is_deleting() {
             let (sets, pods) = (self.api.sets.len(), self.api.pods.len());
@@ -303,7 +303,7 @@ impl World {
         }
         let status = &self.api.resource["status"];
         let stable = status["stable"]["image"].as_str().unwrap_or_default();
-        // A bad version ends where it was taken back.
+        // A bad version must end rolled back to the stable one.
         let (image, expected) = match self.user.is_bad() {
             true => (stable.to_owned(), "Degraded"),
             false => (format!("member:{}", self.user.version), "Ready"),
@@ -326,7 +326,7 @@ impl World {
         let mut conditions = conditions.into_iter().flatten();
         let ready = conditions.find(|condition| condition["type"] == expected);
         if expected == "Degraded" && ready.is_none_or(|told| told["reason"] != "RolledBack") {
-            return Some(format!("nobody says that it was taken back, but {ready:?}"));
+            return Some(format!("expected the reason RolledBack, found {ready:?}"));
         }
         let is_current = |ready: &&Value| {
             ready["status"] == "True" && ready["observedGeneration"] == self.api.generation()
@@ -337,7 +337,7 @@ impl World {
         }
     }
 
-    /// What the resource says of itself.
+    /// The resource's conditions.
     pub fn said(&self) -> String {
         self.api.resource["status"]["conditions"].to_string()
     }

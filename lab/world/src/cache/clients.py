@@ -1,14 +1,14 @@
-"""Clients that others wrote (redis-py) on a cluster, until standard input ends.
+"""Runs redis-py clients against a cluster until standard input ends.
 
-Each writes rising numbers to keys of its own, and remembers the last that was acknowledged. Each write is told what it replaces:
-else it would hide that the one before was lost.
+Each client writes increasing numbers to its own keys, and remembers the last acknowledged one. Each write returns the value that it
+replaces, because it would otherwise hide the loss of the previous write.
 
-Again and again a line says how many writes were acknowledged so far, and for how long at most a key was without one, of those that
-had one since the line before. In the end all keys are read, and the verdict is a line of JSON.
+Progress lines give the number of acknowledged writes so far, and the longest gap between two writes of a key that was written since
+the previous line. At the end all keys are read, and the result is printed as one line of JSON.
 
     clients.py SECONDS HOST:PORT...
 
-Each client rests for so long between writes. A line of standard input has other addresses for those that begin anew.
+SECONDS is each client's pause between writes. A line on standard input replaces the addresses used for reconnecting.
 """
 
 import json
@@ -20,12 +20,12 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
 CLIENTS, KEYS = 8, 50
-# After so many seconds without an acknowledgement a client begins anew, with the latest addresses.
-PATIENCE = 5
-REST, addresses = float(sys.argv[1]), sys.argv[2:]
-# The last is how redis-py 4.3 takes it that no slot at all has a primary.
-CONFUSIONS = (RedisClusterException, IndexError)
-FAILURES = (RedisError, OSError, *CONFUSIONS)
+# A client reconnects with the latest addresses after this many seconds without an acknowledgement.
+RECONNECT_AFTER = 5
+PAUSE, addresses = float(sys.argv[1]), sys.argv[2:]
+# redis-py 4.3 raises IndexError when no slot has a primary.
+CLUSTER_ERRORS = (RedisClusterException, IndexError)
+FAILURES = (RedisError, OSError, *CLUSTER_ERRORS)
 
 
 def connect():
@@ -39,7 +39,7 @@ def connect():
 
 
 class Count:
-    """Of acknowledged writes, and the longest time that a key was without one."""
+    """Tracks acknowledged writes, and the longest time that a key was without one."""
 
     def __init__(self):
         self.lock, self.writes, self.last, self.longest = threading.Lock(), 0, {}, 0.0
@@ -73,17 +73,17 @@ class Client(threading.Thread):
                 replaced = client.set(key, number, get=True)
             except FAILURES as failure:
                 time.sleep(0.005)
-                # It may know nobody any more but members that are gone, or have failed to learn who is there.
-                is_lost = isinstance(failure, CONFUSIONS)
-                if is_lost or time.monotonic() > served + PATIENCE:
+                # The client may know only members that are gone, or its discovery may have failed.
+                is_lost = isinstance(failure, CLUSTER_ERRORS)
+                if is_lost or time.monotonic() > served + RECONNECT_AFTER:
                     client, served = connect(), time.monotonic()
                 continue
             served = time.monotonic()
             self.check(key, replaced)
             self.acknowledged[key] = number
             count.add(key)
-            if REST:
-                time.sleep(REST)
+            if PAUSE:
+                time.sleep(PAUSE)
 
     def check(self, key, value):
         found, acknowledged = int(value or 0), self.acknowledged.get(key, 0)

@@ -1,4 +1,4 @@
-//! Clients of a Cache that others wrote (redis-py), and their judge: no key has less than was acknowledged, or more than was written.
+//! A Cache workload of redis-py clients, with its check: no acknowledged write is lost, and no value is invented.
 
 pub(crate) mod fixture;
 
@@ -18,25 +18,25 @@ use crate::progress::Progress;
 use crate::{AtWork, Workload};
 
 const CLIENTS: &str = include_str!("clients.py");
-/// Debian's own, which python3-redis is for.
+/// Debian's Python, for which python3-redis is installed.
 const PYTHON: &str = "/usr/bin/python3";
 
-/// How the clients behave.
+/// The workload's configuration.
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
-    /// How long each rests between writes.
+    /// Each client's pause between writes.
     pub rest: Duration,
-    /// Whom they ask for names; without it, whomever the machine asks.
+    /// The DNS server to use instead of the system's.
     pub nameserver: Option<IpAddr>,
 }
 
-/// Clients at work.
+/// The running clients.
 struct Writers {
     child: Child,
-    /// They end when it does.
+    /// Closing it stops the clients.
     input: Mutex<Option<ChildStdin>>,
     progress: Arc<Progress>,
-    /// Hands over what they said last.
+    /// Returns their last line of output.
     reader: Option<JoinHandle<String>>,
 }
 
@@ -73,11 +73,11 @@ impl Workload for Clients {
 }
 
 impl AtWork for Writers {
-    /// The members tell them of each other; who has lost them all begins anew.
+    /// Clients discover members from the cluster. These addresses are for one that has lost all of them.
     fn set_endpoints(&self, endpoints: Vec<String>) {
         let mut input = self.input.lock().unwrap_or_else(PoisonError::into_inner);
         if let (Some(input), Ok(addresses)) = (&mut *input, addresses(&endpoints)) {
-            // Clients that have ended are told of by their verdict.
+            // If the clients have exited, the final check reports it.
             let _ = writeln!(input, "{}", addresses.join(" "));
         }
     }
@@ -111,14 +111,14 @@ impl AtWork for Writers {
     }
 }
 
-/// How redis-py is told of members.
+/// The addresses in the form that redis-py takes.
 fn addresses(endpoints: &[String]) -> Result<Vec<&str>> {
     let addresses = endpoints.iter().map(|one| one.strip_prefix("redis://"));
     let addresses = addresses.collect::<Option<Vec<_>>>();
-    addresses.context("URLs of Redis'")
+    addresses.context("expected redis:// URLs")
 }
 
-/// A test that failed leaves nobody who writes.
+/// Stops the clients when a test fails.
 impl Drop for Writers {
     fn drop(&mut self) {
         let _ = self.child.kill();

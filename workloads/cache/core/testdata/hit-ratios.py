@@ -1,4 +1,4 @@
-"""What libCacheSim's policies hit on the sequences of src/eviction/agreement.rs, which makes the same ones.
+"""Prints libCacheSim's hit counts for the traces that src/eviction/hit_ratio_tests.rs also generates.
 
 Run it in a fresh environment, and only to add a sequence or a size:
     python3 -m venv /tmp/v && /tmp/v/bin/pip install libcachesim==0.3.5 && /tmp/v/bin/python hit-ratios.py > hit-ratios.csv

@@ -1,5 +1,5 @@
-//! Clients of a cache, in a closed or an open loop. `cargo xtask bench cache` lets them loose on one server after the other, and
-//! reads what they print: they are here since that program is built without optimisation.
+//! A closed-loop or open-loop load generator for Redis and memcached servers. `cargo xtask bench cache` runs it and reads its
+//! output. It lives here because xtask is built without optimisation.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -23,25 +23,25 @@ struct Load {
     protocol: Protocol,
     #[arg(long, value_enum, default_value_t = What::Get)]
     what: What,
-    /// Connections, each with so many requests under way as `pipeline` says
+    /// Number of connections, each with --pipeline requests in flight
     #[arg(long, default_value_t = 50)]
     clients: usize,
     #[arg(long, default_value_t = 1)]
     pipeline: usize,
-    /// Of a value
+    /// Value size in bytes
     #[arg(long, default_value_t = 64)]
     bytes: usize,
     #[arg(long, default_value_t = 100_000)]
     keys: usize,
-    /// Of Zipf's distribution: how much more often some keys are asked for; 0: all alike
+    /// Zipf exponent of key popularity; 0 for uniform
     #[arg(long, default_value_t = 0.0)]
     skew: f64,
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
-    /// Requests a second over all connections, whatever comes back; 0: as many as go
+    /// Open-loop requests per second over all connections; 0 for a closed loop
     #[arg(long, default_value_t = 0.0)]
     rate: f64,
-    /// `cargo bench` says so
+    /// Passed by `cargo bench`
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -54,11 +54,11 @@ enum Protocol {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum What {
-    /// Sets every key once, however long that takes.
+    /// Set every key once, ignoring --seconds.
     Fill,
     Set,
     Get,
-    /// Gets, and sets what is missing.
+    /// Cache-aside: get, and set on a miss.
     Aside,
 }
 
@@ -86,7 +86,7 @@ async fn run(load: Rc<Load>) -> io::Result<()> {
             number,
             stream,
             rng: Rng::with_seed(number as u64),
-            // What is recorded by saturating does not make it grow: it has room for an hour from the start.
+            // A saturating record does not resize the histogram, so size it for one hour.
             micros: Histogram::new_with_max(3_600_000_000, 3).map_err(io::Error::other)?,
             missed: VecDeque::new(),
             tally: Tally::default(),
@@ -115,10 +115,10 @@ async fn run(load: Rc<Load>) -> io::Result<()> {
     writeln!(io::stdout(), "{told}")
 }
 
-/// Which key is next.
+/// The key distribution.
 struct Keys {
     count: usize,
-    /// The share of each key and those before it; empty where all are alike.
+    /// The cumulative probability of each key; empty for a uniform distribution.
     shares: Vec<f64>,
 }
 
@@ -177,7 +177,7 @@ impl Client {
         for turn in 0u64.. {
             let mut from = Instant::now();
             if load.rate > 0.0 {
-                // What is late counts from when it should have left.
+                // Measure from the scheduled send time, to avoid coordinated omission.
                 let before = turn * load.clients as u64 + self.number as u64;
                 let due = before as f64 * load.pipeline as f64 / load.rate;
                 from = start + Duration::from_secs_f64(due);
@@ -247,7 +247,7 @@ impl Client {
 }
 
 impl Protocol {
-    /// Gets a key, or sets it.
+    /// Encodes a get, or a set if there is a value.
     fn ask(self, to: &mut Vec<u8>, key: usize, value: Option<&Vec<u8>>) -> io::Result<()> {
         match (self, value) {
             (Self::Redis, None) => write!(to, "*2\r\n$3\r\nGET\r\n$16\r\nkey:{key:012}\r\n")?,
@@ -270,7 +270,7 @@ impl Protocol {
         Ok(())
     }
 
-    /// How long the next answer is, if all of it is there, and whether it has a value.
+    /// The length of the next reply and whether it is a hit; `None` if it is incomplete.
     fn answer(self, bytes: &[u8], is_get: bool) -> io::Result<Option<(usize, bool)>> {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
             return Ok(None);
@@ -281,13 +281,13 @@ impl Protocol {
             (Self::Redis, b"+OK") | (Self::Memcached, b"STORED") if !is_get => {
                 return Ok(Some((end + 1, true)));
             }
-            // A full one says so now and then; the key is missed later.
+            // A full memcached sometimes replies this. The key is a miss later.
             (Self::Memcached, b"SERVER_ERROR out of memory storing object") => {
                 return Ok(Some((end + 1, true)));
             }
             (Self::Redis, b"$-1") | (Self::Memcached, b"END") => return Ok(Some((end + 1, false))),
             (Self::Redis, [b'$', length @ ..]) => (length, 2),
-            // After the value its own line ends, and the answer.
+            // The value is followed by CRLF and an END line.
             (Self::Memcached, [b'V', b'A', ..]) => (
                 line.rsplit(|byte| *byte == b' ').next().unwrap_or_default(),
                 7,

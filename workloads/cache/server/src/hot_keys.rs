@@ -1,22 +1,22 @@
-//! From how many requests a second on a key is a hot one: what the resource says, which changes while the member runs.
+//! Live reload of the hot key threshold from the file that the operator writes.
 
 use quorate_node::live_file::LiveFile;
 
 use crate::data::Door;
 
-/// Heeds what the file says, for ever. What CONFIG SET says holds until it says something else.
+/// Applies each change of the file. A value from CONFIG SET holds until the next change.
 pub async fn watch(mut file: LiveFile, door: Door) {
     loop {
         let said = file.next().await;
         match said.and_then(|text| read(&text)) {
             Ok(requests) => {
                 let told = door.run(move |desk| desk.set_hot_key_requests(requests));
-                // Who has no keys any more needs no number.
+                // An error means that the data thread has ended.
                 let _ = told.await;
             }
             Err(error) => {
                 let file = file.path().display();
-                tracing::warn!(%file, %error, "hot-key-requests-file has no number: what it said before stands");
+                tracing::warn!(%file, %error, "hot-key-requests-file does not contain a number; keeping the previous threshold");
             }
         }
     }

@@ -1,8 +1,8 @@
-//! A member of a Cache: Redis' protocol in front of the engine of `quorate-cache-core`.
+//! The Cache server: the Redis protocol and an HTTP API in front of the `quorate-cache-core` engine.
 //!
-//! One thread, `data`, owns the engine and all connections of clients ([`data`]): no lock, no hop between threads, one order
-//! of writes. A member that wants more processors is more shards. What speaks HTTP runs on the ordinary runtime: the clients' API
-//! sends its errands to that thread, and the health listener reads what that publishes.
+//! One thread owns the engine and all RESP connections ([`data`]), so there are no locks or thread hops, and writes have one
+//! order. To use more cores, add shards. HTTP runs on the ordinary runtime: the API sends jobs to the data thread, and the
+//! health listener reads its reports.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cluster;
@@ -19,7 +19,7 @@ use quorate_node::config::Program;
 
 pub use settings::MemberSettings;
 
-/// The kind of resource that a member belongs to.
+/// The resource kind.
 const KIND: &str = "Cache";
 
 /// The version of this build.
@@ -28,7 +28,7 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The highest feature level that this build knows (DESIGN, section 4).
 const FEATURE_LEVEL: u32 = 1;
 
-/// Runs a member, as the command line says.
+/// Runs a member with the command line's settings.
 pub fn start() -> ExitCode {
     let program = Program {
         name: "quorate-cache",

@@ -1,4 +1,4 @@
-//! A member from start to end.
+//! Member startup and shutdown.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -29,30 +29,29 @@ use crate::settings::{MemberSettings, Mode};
 use crate::vitals::MemberVitals;
 use crate::{FEATURE_LEVEL, KIND, VERSION, hot_keys};
 
-/// The data thread moves several times a second: one that has not for so long is wedged.
+/// The data thread ticks several times per second. After this long without a tick it counts as stalled.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 
-/// What health, the operator and the group's disk take of a member of a cluster.
+/// File descriptors for the health and admin listeners and the Raft member's storage.
 const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 256;
-/// What each other member takes: of the group, and of the keys from it (once more while its process before seems to be there) and
-/// to it.
+/// File descriptors per peer: Raft connections, the bus in both directions, and a stale bus connection after a restart.
 const DESCRIPTORS_OF_MEMBER: usize = 5;
-/// So many members are promised that. Where there are more, the limit of open files must be above what clients may take.
+/// Descriptors are reserved for this many members. Larger clusters need a file limit above what clients may use.
 const PROMISED_MEMBERS: usize = 64;
-/// Connections of clients who speak HTTP, where the process may have eight times as many.
+/// The maximum number of HTTP connections. They get at most an eighth of the file limit.
 const MOST_CALLERS: usize = 4096;
 const PARTS: usize = 8;
-/// There is one for so much of the memory: its buffers take a third of that.
+/// One HTTP connection is allowed per this much memory. Its buffers take a third of that.
 const MEMORY_OF_CALLER: u64 = 128 << 10;
-/// When clients are served no more nobody waits for the group's answers, and it only hands its leadership over.
+/// Once clients are drained, the Raft member only has to transfer its leadership.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-/// How long a change of the group may take.
+/// The timeout of a membership change.
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Runs the member until it is told to stop.
+/// Runs the member until it receives a stop signal.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
-    let stop = on_signal().context("signals cannot be listened to")?;
+    let stop = on_signal().context("cannot install signal handlers")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let clients = open(&settings, "client", settings.client_port).await?;
     let of_http = open(&settings, "http", settings.http_port).await?;
@@ -110,7 +109,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     };
     let running = data::start(clients, options, stop.clone())?;
     if let Some(file) = settings.hot_key_requests_file.clone() {
-        // The data thread lives as long as somebody has a door to it.
+        // The data thread runs until all handles are dropped.
         let (watched, stop) = (
             hot_keys::watch(LiveFile::new(file), door.clone()),
             stop.clone(),
@@ -171,7 +170,7 @@ async fn open(
     listen::bind(name, settings.listen(port), "bind_address", &field).await
 }
 
-/// Starts what a cluster needs beside the data thread.
+/// Starts the Raft member, the controller and the admin listener.
 async fn govern(
     settings: &MemberSettings,
     tls: Option<Arc<Tls>>,
@@ -206,7 +205,7 @@ async fn govern(
     Ok((place, government))
 }
 
-/// Serves clients until the member is told to stop and they have their replies, or until `failure` says why it cannot go on.
+/// Waits for a stop signal and drains the clients, or returns the error of `failure`.
 async fn serve(
     running: data::Running,
     stop: &CancellationToken,
@@ -217,7 +216,7 @@ async fn serve(
     tokio::select! {
         ended = &mut ended => {
             ended?;
-            anyhow::ensure!(stop.is_cancelled(), "the data thread ended by itself");
+            anyhow::ensure!(stop.is_cancelled(), "the data thread exited unexpectedly");
         }
         why = failure => return Err(why),
         () = stop.cancelled() => {
@@ -227,8 +226,8 @@ async fn serve(
     Ok(())
 }
 
-/// The same for one of many. Clients are served until what rests on the member is handed over; the group, which decides on
-/// that, ends last.
+/// [`serve`] in cluster mode. Clients are served until the failover is done. The Raft member stops last, because the failover
+/// needs it.
 async fn serve_as_one_of_many(
     running: data::Running,
     government: Government,
@@ -245,12 +244,12 @@ async fn serve_as_one_of_many(
     let failure = async {
         tokio::select! {
             ended = &mut ended => match ended {
-                Ok(()) => anyhow::anyhow!("the group ended by itself"),
+                Ok(()) => anyhow::anyhow!("the Raft group exited unexpectedly"),
                 Err(fatal) => fatal.into(),
             },
             Ok(standing) = standing.wait_for(|standing| standing.ends.is_some()) => {
                 let why = standing.ends.unwrap_or_default();
-                anyhow::anyhow!("{why}: another process begins in its place")
+                anyhow::anyhow!("{why}: exiting so that the member is restarted")
             }
         }
     };

@@ -13,7 +13,7 @@ use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::cache as limits;
 use serde::Serialize;
 
-/// Everything that can be set, from outside in: who the member is, where it listens, what it holds, its limits.
+/// The member's settings: identity, listeners, cache behaviour and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSettings {
@@ -23,128 +23,128 @@ pub struct MemberSettings {
     /// Name of the member, which is its pod's name
     #[arg(long)]
     pub name: String,
-    /// Own IP address: listeners bind to it
+    /// IP address that the listeners bind to
     #[arg(long)]
     pub bind_address: IpAddr,
-    /// Zone of the member; empty where nobody says
+    /// Zone of the member; empty if unknown
     #[arg(long, default_value = "")]
     pub zone: String,
-    /// Port for clients, who speak Redis' protocol
+    /// Port for Redis clients
     #[arg(long, default_value_t = 6379)]
     pub client_port: u16,
-    /// Port for clients who speak HTTP
+    /// Port of the HTTP API
     #[arg(long, default_value_t = 7070)]
     pub http_port: u16,
-    /// Port for the group of a cluster
+    /// Port for Raft traffic in cluster mode
     #[arg(long, default_value_t = 7071)]
     pub peer_port: u16,
-    /// Port for changes of that group by the operator
+    /// Port for the operator's admin requests
     #[arg(long, default_value_t = 7072)]
     pub admin_port: u16,
-    /// Port for the other members of a cluster: keys on their way to replicas
+    /// Port of the cluster bus: replication, slot migration and leases
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// DNS name and port at which the other members reach this one's group, as name-0.name-peers.default.svc:7071
+    /// DNS name and port of this member's Raft listener, such as name-0.name-peers.default.svc:7071
     #[arg(long, default_value = "")]
     pub peer_address: String,
-    /// File of lines `IP NAME`, looked at before DNS and read again when it changes
+    /// File of `IP NAME` lines that takes precedence over DNS; reloaded when it changes
     #[arg(long)]
     pub hosts_file: Option<PathBuf>,
-    /// Folder for what the group of a cluster keeps; no keys are there
+    /// Directory for the cluster's Raft state; keys are never stored on disk
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// Port of /livez, /readyz, /metrics and /status
     #[arg(long, default_value_t = 7073)]
     pub health_port: u16,
-    /// Folder with tls.crt, tls.key and ca.crt: turns TLS on; read again when they change
+    /// Directory with tls.crt, tls.key and ca.crt, which enables TLS; reloaded when they change
     #[arg(long)]
     pub tls_dir: Option<PathBuf>,
-    /// Hosts, beside the member's own names, by which clients of HTTP without TLS may call it: name,*.name,...
+    /// Host names accepted over plain HTTP in addition to the member's own: name,*.name,...
     #[arg(long, default_value = "")]
     pub allowed_hosts: Patterns,
     /// File with the password that clients must give
     #[arg(long)]
     pub password_file: Option<PathBuf>,
 
-    /// Whether the member is by itself
+    /// Whether the member runs alone or in a cluster
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
     pub mode: Mode,
-    /// Who has a write of a cluster before its client hears of it
+    /// Which nodes must have a write before it is acknowledged
     #[arg(long, value_enum, default_value_t = Acknowledge::Primary)]
     pub acknowledge: Acknowledge,
-    /// What the keys may take with every overhead; beyond it keys go
+    /// Memory limit including all overhead; keys are evicted to stay below it
     #[arg(long, default_value_t = limits::MEMORY_BYTES.default as u64)]
     pub memory_bytes: u64,
-    /// Which keys go when room is needed
+    /// Eviction policy
     #[arg(long, value_enum, default_value_t = Policy::S3Fifo)]
     pub eviction: Policy,
-    /// By up to so many percent of its time to live a key expires sooner
+    /// Shorten each TTL by a random amount of up to this percentage
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u8).range(..100))]
     pub ttl_jitter_percent: u8,
-    /// File with the number of requests a second from which on a key is a hot one; read again when it changes
+    /// File with the requests per second from which a key is hot; reloaded when it changes
     #[arg(long)]
     pub hot_key_requests_file: Option<PathBuf>,
 
-    /// Connections of clients at a time
+    /// Maximum number of client connections
     #[arg(long, default_value_t = limits::MAX_CLIENTS.default as usize)]
     pub max_clients: usize,
-    /// Longest key
+    /// Maximum key size
     #[arg(long, default_value_t = limits::MAX_KEY_BYTES.default as usize)]
     pub max_key_bytes: usize,
-    /// Longest value
+    /// Maximum value size
     #[arg(long, default_value_t = limits::MAX_VALUE_BYTES.default as usize)]
     pub max_value_bytes: usize,
-    /// What a client may have sent of a command that is not complete
+    /// Maximum buffered input per client
     #[arg(long, default_value_t = limits::MAX_REQUEST_BYTES.default as usize)]
     pub max_request_bytes: usize,
-    /// What may wait to be taken by a client
+    /// Maximum buffered output per client
     #[arg(long, default_value_t = limits::MAX_OUTPUT_BYTES.default as usize)]
     pub max_output_bytes: usize,
-    /// After SIGTERM, requests under way have so long to end
+    /// Time for in-flight requests to finish after SIGTERM
     #[arg(long, default_value_t = 10_000)]
     pub drain_timeout_ms: u64,
 
-    /// Look of the log lines
+    /// Log format
     #[arg(long, value_enum, default_value_t = LogFormat::Human)]
     pub log_format: LogFormat,
-    /// What is logged, in the words of tracing's EnvFilter
+    /// Log filter, in the syntax of tracing's EnvFilter
     #[arg(long, default_value = "info")]
     pub log_filter: LogFilter,
 }
 
-/// Whether a member is by itself.
+/// Whether a member runs alone or in a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[value(rename_all = "PascalCase")]
 pub enum Mode {
-    /// It is.
+    /// A single member.
     Standalone,
-    /// It is one of many.
+    /// A member of a sharded cluster.
     Cluster,
 }
 
-/// Who has a write before its client hears of it.
+/// Which nodes must have a write before it is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[value(rename_all = "PascalCase")]
 pub enum Acknowledge {
     /// The primary alone.
     Primary,
-    /// All replicas in sync too.
+    /// The primary and all in-sync replicas.
     Replica,
 }
 
-/// [`Eviction`], in the words of the resource.
+/// [`Eviction`] with the names that the resource uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[value(rename_all = "PascalCase")]
 pub enum Policy {
-    /// Those that were asked for once go first.
+    /// S3-FIFO: evicts one-hit keys first.
     S3Fifo,
-    /// The one that was not asked for for the longest time.
+    /// Least recently used.
     Lru,
-    /// The one that is asked for least often, as of late.
+    /// Least frequently used, with aging.
     Lfu,
-    /// Between the two, by what the last misses were.
+    /// Adaptive balance of recency and frequency.
     Arc,
-    /// A queue that passes over what was asked for.
+    /// SIEVE: a FIFO queue that skips recently used keys.
     Sieve,
 }
 
@@ -166,7 +166,7 @@ impl MemberSettings {
         SocketAddr::new(self.bind_address, port)
     }
 
-    /// Who may call a listener of HTTP: without TLS by the member's own names, which no web page has.
+    /// The hosts that HTTP requests may name. Without TLS only known names are accepted, which prevents DNS rebinding.
     pub fn callers(&self) -> Callers {
         if self.tls_dir.is_some() {
             return Callers::of_any_name(Patterns::default());
@@ -175,7 +175,7 @@ impl MemberSettings {
         Callers::of(names, self.allowed_hosts.clone(), Patterns::default())
     }
 
-    /// Requests under way have so long to end.
+    /// The time for in-flight requests to finish at shutdown.
     pub fn drain_timeout(&self) -> Duration {
         Duration::from_millis(self.drain_timeout_ms)
     }

@@ -1,4 +1,4 @@
-//! What the member tells of itself at `/status` and `/readyz`.
+//! The member's `/status` and `/readyz` responses.
 
 use quorate_cache_core::cluster::Role;
 use quorate_group::GroupVitals;
@@ -12,26 +12,26 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::{GROUP, Government, Standing, told};
 use crate::data::Report;
 
-/// The member as the health listener sees it.
+/// Supplies the health listener with the member's status.
 pub struct MemberVitals {
     about: About,
-    /// Drawn per process: with it goes all that it held.
+    /// Random per process. A new value means that the keys were lost.
     incarnation: String,
     reports: watch::Receiver<Report>,
     seat: Option<Seated>,
     stop: CancellationToken,
 }
 
-/// What there is to tell of a member of a cluster.
+/// The status sources of a cluster member.
 struct Seated {
     group: GroupVitals,
     standing: watch::Receiver<Standing>,
-    /// Whether it votes on who takes over.
+    /// Whether it is a Raft voter.
     votes: bool,
 }
 
 impl MemberVitals {
-    /// Of a process that just began.
+    /// Creates the status source, with a new incarnation.
     pub fn new(
         about: About,
         reports: watch::Receiver<Report>,
@@ -95,7 +95,7 @@ impl Seated {
         match self.standing.borrow().serves {
             true => Ok(()),
             false => Err(format!(
-                "it cannot stand in for its shard yet: {}",
+                "it is not ready to serve its shard: {}",
                 self.role()
             )),
         }
@@ -109,7 +109,8 @@ impl Seated {
         }
     }
 
-    /// Clients ask primaries. What one refuses that has just taken over tells nothing of its revision.
+    /// Why this member gets no representative traffic: clients use primaries, and errors just after a failover say nothing about
+    /// its revision.
     fn lacking_share(&self) -> Option<LackingShare> {
         let standing = self.standing.borrow();
         match standing.role {

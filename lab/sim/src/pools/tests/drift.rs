@@ -1,5 +1,5 @@
-//! What another hand does to any field that the operator has written is put back. Of a StatefulSet it is in the end: its
-//! controller follows whoever writes, and the operator waits until it has looked.
+//! Drift tests: the operator reverts an outside edit of any field that it wrote. For a StatefulSet it does so eventually, because
+//! it first waits for the StatefulSet controller to observe the edit.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_plan::Object;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::super::world::World;
 use super::{difference, of_every_kind, stride};
 
-/// What an API server takes no change of, or what says whose the object is.
+/// Fields that are immutable or identify the object's owner.
 const FIXED: [&str; 5] = [
     "/apiVersion",
     "/kind",
@@ -17,7 +17,7 @@ const FIXED: [&str; 5] = [
     "/metadata/ownerReferences",
 ];
 
-/// What may be changed of a StatefulSet.
+/// The mutable fields of a StatefulSet.
 const OF_A_SET: [&str; 6] = [
     "/metadata/labels",
     "/metadata/annotations",
@@ -27,7 +27,7 @@ const OF_A_SET: [&str; 6] = [
     "/spec/persistentVolumeClaimRetentionPolicy",
 ];
 
-/// The places of a value that hold something of their own.
+/// The JSON pointers of all non-null leaves.
 fn leaves(value: &Value, at: &str) -> Vec<String> {
     let escaped = |key: &String| key.replace('~', "~0").replace('/', "~1");
     match value {
@@ -45,14 +45,14 @@ fn leaves(value: &Value, at: &str) -> Vec<String> {
     }
 }
 
-/// The same with another value in this place.
+/// A copy of the object with a different value at this pointer.
 fn edited(object: &Value, at: &str) -> Value {
     let mut edited = object.clone();
     let value = edited.pointer_mut(at).unwrap();
     *value = match &*value {
         Value::String(text) if text == "Retain" => json!("Delete"),
         Value::String(text) => json!(format!("{text}x")),
-        // Fewer members: one more would leave a claim.
+        // Scale down, because scaling up would leave a claim behind.
         Value::Number(number) => match number.as_i64().unwrap() {
             number if number > 0 => json!(number - 1),
             number => json!(number + 1),
@@ -78,7 +78,7 @@ impl World {
         living.metadata.resource_version = Some(version);
     }
 
-    /// The operator looks a few times, and nobody else.
+    /// Reconciles three times while nothing else runs.
     fn look(&mut self) {
         for _ in 0..3 {
             self.operate();
@@ -101,7 +101,7 @@ fn each_field_that_another_hand_changes_is_put_back() {
             deleted.look();
             assert_eq!(difference(&before, &deleted.view()), "", "{sort} {object}");
             for at in leaves(&json, "") {
-                // The address that a Service never has.
+                // These Services are headless.
                 if FIXED.iter().any(|fixed| at.starts_with(fixed)) || at == "/spec/clusterIP" {
                     continue;
                 }
@@ -133,14 +133,14 @@ fn each_field_of_a_set_that_another_hand_changes_is_put_back() {
             let json = json!(set);
             let labels = set.spec.as_ref().unwrap().selector.match_labels.clone();
             let labels = labels.unwrap();
-            // An API server wants the template's labels to be what the set selects.
+            // The API server requires the template's labels to match the selector.
             let selects = |at: &str| {
                 let label = at.strip_prefix("/spec/template/metadata/labels/");
                 label.is_some_and(|label| labels.contains_key(&label.replace("~1", "/")))
             };
             let mut fields = leaves(&json, "");
             fields.retain(|at| OF_A_SET.iter().any(|own| at.starts_with(own)) && !selects(at));
-            // The model knows no other.
+            // The model supports only one update strategy.
             fields.retain(|at| at != "/spec/updateStrategy/type");
             assert!(fields.len() > 30, "{name}: only {fields:?}");
             for at in fields.iter().skip(name.len() % stride()).step_by(stride()) {

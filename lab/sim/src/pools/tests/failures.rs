@@ -1,5 +1,5 @@
-//! Every write of the operator fails once, before it is carried out and after, and the operator lives on or dies of it: each
-//! operation ends as if nothing had happened.
+//! Fails each operator write once, before and after it takes effect, with and without an operator crash. Every operation must
+//! still reach the same end state.
 
 use quorate_plan::AnyKind;
 
@@ -9,21 +9,21 @@ use super::{difference, of_every_kind, stride};
 use crate::operator::nodes::timestamp;
 use crate::rollout::Policy;
 
-/// What a person does, one after another.
+/// A user's operation.
 #[derive(Clone, Copy, Debug)]
 enum Operation {
     Create,
-    /// So many members of the pool in this place.
+    /// Scales the pool with this index to this many members.
     Scale(usize, i32),
     Upgrade,
-    /// The same, with an analysis on the way.
+    /// An upgrade with an analysis step.
     UpgradeBySteps,
-    /// To a version that answers with errors, and is taken back.
+    /// An upgrade to a version that returns errors, which is rolled back.
     Slip,
     Delete,
 }
 
-/// Each pool that can be is scaled out and in.
+/// The operations to test. Each scalable pool is scaled out and in.
 fn script(kind: &dyn AnyKind) -> Vec<Operation> {
     let pools = kind.example().pools.iter().enumerate();
     let pools = pools.filter(|(_, pool)| pool.members.len() > 1);
@@ -72,7 +72,7 @@ fn each_write_of_each_operation_may_fail() {
             let settled = undisturbed.settle();
             settled.unwrap_or_else(|broken| panic!("{name}, {operation:?}: {broken}"));
             let (expected, writes) = (undisturbed.view(), undisturbed.writes - world.writes);
-            // What is deleted may be gone before the operator looks.
+            // A deleted resource may be gone before the operator reconciles.
             assert!(
                 writes > 0 || matches!(operation, Operation::Delete),
                 "{name}, {operation:?}: the operator writes nothing"
@@ -80,7 +80,7 @@ fn each_write_of_each_operation_may_fail() {
             for side in [Side::Before, Side::After] {
                 for kills in [false, true] {
                     let mut write = world.writes;
-                    // As long as there is one: what failed is tried again, and other writes may follow.
+                    // Continue until no such write exists: retries can add writes.
                     loop {
                         write += stride() as u32;
                         let hit = Hit { write, side, kills };

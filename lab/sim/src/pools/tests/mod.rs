@@ -1,4 +1,4 @@
-//! What the operator must do for every kind there is: each in a thread of its own.
+//! Conformance tests of the operator, run for every kind in its own thread.
 
 mod drift;
 mod failures;
@@ -17,7 +17,7 @@ use super::world::World;
 use super::*;
 use crate::{run_seed, run_seeds};
 
-/// Nothing is under way when the operator has written nothing for so long: it looks once a second.
+/// The operator counts as idle after this long without a write. It reconciles once per second.
 const QUIET: i64 = 3_000;
 
 /// A few seeds in every test run; the thousands are `quorate-sim pools`.
@@ -45,7 +45,7 @@ fn planted_bugs_are_found() {
     }
 }
 
-/// Of what is much alike and tried one after another the fast tier tries each fourth, the soak all.
+/// The fast tier runs every fourth of many similar cases. The soak runs all.
 fn stride() -> usize {
     let soaks = std::env::var_os("QUORATE_SOAK").is_some();
     if soaks { 1 } else { 4 }
@@ -60,7 +60,7 @@ fn of_every_kind(run: fn(&'static dyn AnyKind)) {
 }
 
 impl World {
-    /// A resource that was just made, with the second smallest number of members in each pool that can have several.
+    /// A newly created resource, with the second smallest size in each scalable pool.
     fn made(kind: &'static dyn AnyKind) -> Self {
         let example = kind.example();
         let members = example.pools.iter().map(|pool| pool.members);
@@ -68,7 +68,7 @@ impl World {
         World::of(kind, User::asks_for(example, members), Rng::with_seed(1))
     }
 
-    /// Time goes on until all is as specified and nothing is under way.
+    /// Runs until the world matches the spec and the operator is idle.
     fn settle(&mut self) -> Result<(), String> {
         let (begun, end) = (self.now, self.now + PATIENCE);
         loop {
@@ -79,13 +79,13 @@ impl World {
             match self.missing() {
                 None if self.last_write.max(begun) + QUIET < self.now => return Ok(()),
                 Some(missing) if self.now > end => return Err(missing),
-                None if self.now > end => return Err("the operator comes to no rest".into()),
+                None if self.now > end => return Err("the operator never stops writing".into()),
                 _ => {}
             }
         }
     }
 
-    /// Everything that does not tell one way to the same end from another.
+    /// The end state, without anything that depends on the path to it.
     fn view(&self) -> Value {
         let api = &self.api;
         let conditions = api.resource["status"]["conditions"].as_array();
@@ -127,7 +127,7 @@ impl World {
     }
 }
 
-/// The places where two views differ.
+/// The JSON pointers at which two views differ, with both values.
 fn difference(expected: &Value, found: &Value) -> String {
     let mut places = Vec::new();
     differ(expected, found, "", &mut places);

@@ -1,4 +1,4 @@
-//! The sets that kinds ask for go through every trace as the plain one does, which is compared with the real controller.
+//! Replays each trace on every kind's StatefulSets, and compares with the plain set, which is checked against the real controller.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_model::testing::{Replay, TRACES, Trace, View, plain};
@@ -6,7 +6,7 @@ use quorate_model::testing::{Replay, TRACES, Trace, View, plain};
 use super::super::world::World;
 use super::of_every_kind;
 
-/// As a trace begins.
+/// The set in a trace's initial state.
 fn begun(set: &StatefulSet) -> StatefulSet {
     let mut set = set.clone();
     set.status = None;
@@ -18,7 +18,7 @@ fn begun(set: &StatefulSet) -> StatefulSet {
     set
 }
 
-/// Members that keep nothing have no claims.
+/// The replay's view, without claims for a kind that has no volumes.
 fn compared(replay: &Replay, keeps: bool) -> View {
     let mut view = replay.view();
     if !keeps {

@@ -1,4 +1,4 @@
-//! What the operator changes beside the group itself: how many shards there shall be, and who is a primary.
+//! Admin routes for the operator: set the layout, and ask a primary to step down.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,20 +17,20 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use super::Standing;
 
-/// No such body comes near this.
+/// Far above the size of any valid body.
 const MAX_BODY_BYTES: usize = 4096;
-const LIMIT_NAME: &str = "the size of such a body";
+const LIMIT_NAME: &str = "the admin request size limit";
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Where what is wanted goes.
+/// The state of the admin routes.
 pub struct Shares {
-    /// Whether this member's controller decides.
+    /// The Raft group. Only its leader accepts a layout.
     pub group: GroupHandle,
     /// To the controller.
     pub wants: mpsc::Sender<Layout>,
     /// To the data thread.
     pub gives_way: Arc<Notify>,
-    /// What the member knows of the map.
+    /// The node's latest status and map.
     pub standing: watch::Receiver<Standing>,
 }
 
@@ -56,7 +56,7 @@ async fn share_out(
 ) -> Result<Json<CacheLayout>, Refusal> {
     let wanted: ShareOut = body::json(request, PATIENCE, MAX_BODY_BYTES, LIMIT_NAME).await?;
     if wanted.shards == 0 {
-        return Err(bad_request("shards", "There must be one."));
+        return Err(bad_request("shards", "It must be at least 1."));
     }
     if !shares.leads() {
         return Err(problems::no_leader(None));
@@ -67,7 +67,7 @@ async fn share_out(
         replicas: wanted.replicas,
     };
     let sent = shares.wants.try_send(layout);
-    sent.map_err(|_| busy("an earlier layout is being decided on"))?;
+    sent.map_err(|_| busy("an earlier layout is still being applied"))?;
     Ok(Json(told(&shares.standing.borrow().map)))
 }
 
@@ -80,7 +80,7 @@ async fn give_way(
     Ok(Json(asked))
 }
 
-/// A map as the operator reads it.
+/// Summarises a map for the operator.
 pub fn told(map: &Map) -> CacheLayout {
     let few = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     CacheLayout {

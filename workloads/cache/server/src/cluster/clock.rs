@@ -1,24 +1,24 @@
-//! The clock that leases are told by: it goes on while the machine sleeps, and nobody sets it.
+//! The lease clock: `CLOCK_BOOTTIME`, which keeps running during suspend and cannot be set.
 
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// The time since this was made.
+/// A monotonic clock.
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
     origin: Duration,
 }
 
 impl Clock {
-    /// It begins at nothing.
+    /// A clock that starts at zero.
     pub fn new() -> Self {
         Self {
             origin: boot_time(),
         }
     }
 
-    /// Since it began.
+    /// The time since its creation.
     pub fn now(self) -> Duration {
         boot_time().saturating_sub(self.origin)
     }

@@ -1,4 +1,4 @@
-//! What clients ask about the cluster, answered as Redis Cluster does.
+//! The `CLUSTER` and `ROLE` commands, with Redis Cluster's reply formats.
 
 use std::fmt::Write as _;
 
@@ -37,7 +37,7 @@ pub fn answer(seat: &Seat, engine: &Engine, args: Args<'_>, reply: &mut Reply<'_
             "ADDSLOTS" | "ADDSLOTSRANGE" | "DELSLOTS" | "DELSLOTSRANGE" | "FAILOVER" | "FORGET"
             | "MEET" | "REPLICATE" | "RESET" | "SETSLOT",
             _,
-        ) => reply.error("ERR who holds which slots is the operator's to say"),
+        ) => reply.error("ERR slots and nodes are managed by the operator"),
         (other, _) => reply.error(format_args!(
             "ERR unknown subcommand or wrong number of arguments for '{}'. Try CLUSTER HELP.",
             other.to_lowercase()
@@ -45,7 +45,7 @@ pub fn answer(seat: &Seat, engine: &Engine, args: Args<'_>, reply: &mut Reply<'_
     }
 }
 
-/// A node's name in Redis Cluster is 40 hexadecimal digits: made of the pod's, which it keeps.
+/// The Redis Cluster node ID: 40 hex digits. It is derived from the pod name, so it survives restarts.
 fn id(name: &str) -> String {
     let digits = name.bytes().rev().fold(String::new(), |mut digits, byte| {
         let _ = write!(digits, "{byte:02x}");
@@ -54,7 +54,7 @@ fn id(name: &str) -> String {
     format!("{digits:0<40}")[..40].to_owned()
 }
 
-/// Who holds a shard's keys and answers for them, the primary first.
+/// The nodes of a shard, primary first.
 fn holders<'m>(map: &'m Map, shard: &'m Shard) -> Vec<(&'m Name, &'m Contact)> {
     let primary = shard.primary.iter().map(|primary| &primary.name);
     let is_primary = |name: &&Name| {

@@ -1,4 +1,4 @@
-//! The controller beside the group: what its decisions rest on comes from here, and goes back to the members.
+//! The controller's driver: connects its state machine to the Raft group and the data thread.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use tokio::task::JoinSet;
 
 use super::clock::Clock;
 
-/// What the data thread and the controller tell each other.
+/// The controller task's channels.
 pub struct Ends {
-    /// What members ask.
+    /// Requests from nodes, through the data thread.
     pub asks: mpsc::Receiver<(Id, Ask)>,
-    /// What they are told.
+    /// Messages to nodes, through the data thread.
     pub tells: mpsc::Sender<(Name, Message)>,
-    /// What the operator wants.
+    /// Desired layouts from the operator.
     pub wants: mpsc::Receiver<Layout>,
 }
 
@@ -42,7 +42,7 @@ pub async fn run(
         }
         for effect in effects.drain(..) {
             match effect {
-                // A full queue is a slow data thread: members ask again.
+                // Drop the message if the data thread is slow: nodes retry.
                 Effect::Send { to, message } => drop(ends.tells.try_send((to, message))),
                 Effect::Read { round } => {
                     under_way.spawn(read(group.clone(), round));
@@ -112,7 +112,7 @@ async fn propose(group: GroupHandle, ticket: u64, command: Bytes) -> Vec<Input> 
         Reply::Refused(_) => Outcome::Refused,
         _ => Outcome::Unknown,
     };
-    // The map first: it is there already.
+    // Deliver the map first. It already reflects the proposal.
     let map = applied(&group).map(Input::Map);
     map.into_iter()
         .chain([Input::Proposed { ticket, outcome }])

@@ -1,4 +1,4 @@
-//! Many members as one cache: the group that keeps the map, the controller beside it, and the member's seat on the data thread.
+//! Cluster mode: starts the Raft group that stores the map and its controller, and prepares the data thread's node.
 
 mod admin;
 mod clock;
@@ -32,25 +32,25 @@ pub use seat::{Seat, Standing};
 use crate::FEATURE_LEVEL;
 use crate::settings::MemberSettings;
 
-/// The only group: it keeps the map.
+/// The only Raft group. It stores the cluster map.
 pub const GROUP: GroupId = 1;
-/// The map is small, and the memory is the keys'.
+/// Small buffers: the map is only a few kilobytes, and the memory is needed for keys.
 const FEW_KILOBYTES: RocksOptions = RocksOptions {
     block_cache_bytes: 1 << 20,
     write_buffer_bytes: 1 << 20,
     max_open_files: 32,
 };
-/// Questions for the controller, or answers of it, that wait.
+/// The capacity of the queues to and from the controller.
 const QUEUE: usize = 1024;
 
-/// What the data thread needs to take its seat.
+/// What the data thread needs to run a cluster node.
 pub struct Place {
     pub id: Id,
     pub contact: Contact,
     pub settings: Settings,
     pub clock: Clock,
     pub roads: Roads,
-    /// The members' messages come here.
+    /// The cluster bus listener.
     pub listener: TcpListener,
     pub asks: mpsc::Sender<(Id, quorate_cache_core::cluster::Ask)>,
     pub tells: mpsc::Receiver<(Name, Message)>,
@@ -58,22 +58,22 @@ pub struct Place {
     pub standing: watch::Sender<Standing>,
 }
 
-/// The group and the controller of this process, while they run.
+/// Handles to this process's Raft member and controller.
 pub struct Government {
     pub handle: Handle,
     pub running: Running,
     pub standing: watch::Receiver<Standing>,
-    /// Whether this member votes on who takes over.
+    /// Whether this member is a Raft voter.
     pub votes: bool,
-    /// Where the operator's wishes go.
+    /// Sends desired layouts to the controller.
     pub wants: mpsc::Sender<Layout>,
-    /// Told when the operator wants another primary in its place.
+    /// Notified when the operator asks this primary to step down.
     pub gives_way: Arc<Notify>,
-    /// Locked as long as the group lives.
+    /// Keeps the data directory locked.
     _data: data::Data,
 }
 
-/// Starts what runs beside the data thread, and answers what that needs.
+/// Starts the Raft member and the controller, and returns the data thread's context.
 pub async fn start(
     settings: &MemberSettings,
     peers: TcpListener,
@@ -123,7 +123,7 @@ pub async fn start(
     }
     let (standing, seen) = watch::channel(Standing::default());
     let gives_way = Arc::new(Notify::new());
-    // Clients know no names that only the members' hosts file has.
+    // Clients cannot resolve names that are only in the members' hosts file.
     let address = resolver.in_hosts_file(host);
     let place = Place {
         contact: Contact {
@@ -164,7 +164,7 @@ pub async fn start(
     Ok((place, government))
 }
 
-/// Blocks.
+/// Opens the data directory. It blocks.
 fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
     let dir = settings
         .data_dir
@@ -179,7 +179,7 @@ fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
     )
 }
 
-/// Leases are told by the times of the group, which must elect in less than one.
+/// The Raft options. An election must take less than one lease.
 fn options(settings: &MemberSettings, tls: Option<Arc<Tls>>, resolver: Arc<Resolver>) -> Options {
     let contact = Peer {
         name: settings.name.clone(),

@@ -1,4 +1,4 @@
-//! The member's place in the cluster, on the data thread: what it serves, and when its replies may leave.
+//! The node's driver on the data thread: connects its state machine to the bus, the clock and waiting connections.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -16,24 +16,24 @@ use tokio::sync::{Notify, mpsc, watch};
 
 use super::clock::Clock;
 
-/// What others are told of it.
+/// The node's status, as published to other threads.
 #[derive(Clone, Debug, Default)]
 pub struct Standing {
-    /// What it is.
+    /// Its role.
     pub role: Role,
-    /// Whether it counts as that: a primary has its lease, a replica could take over.
+    /// Whether it fulfils its role: a primary has its lease, a replica is in sync.
     pub serves: bool,
-    /// Whether its keys are nowhere else, though they shall be.
+    /// Whether it has the only live copy of a shard that should be replicated.
     pub is_alone: bool,
-    /// The latest map that it has.
+    /// The latest known map.
     pub map: Arc<Map>,
-    /// Why the process must end, if it must.
+    /// The reason, if the process must exit.
     pub ends: Option<&'static str>,
-    /// Nothing rests on the process any more.
+    /// Graceful shutdown is complete.
     pub has_left: bool,
 }
 
-/// See the module.
+/// Runs a [`Node`] and carries out its effects.
 pub struct Seat {
     node: Node,
     clock: Clock,
@@ -41,18 +41,18 @@ pub struct Seat {
     controller: mpsc::Sender<(Id, Ask)>,
     standing: watch::Sender<Standing>,
     effects: Vec<Effect>,
-    /// Connections whose replies may not leave yet.
+    /// The connections that wait for the next round.
     waiting: Vec<Waker>,
-    /// See [`Node::is_ahead`]; as of the latest write or round.
+    /// See [`Node::should_throttle_writes`]; as of the latest write or round.
     is_ahead: bool,
     /// See [`Node::is_failing_over`]; as of the latest round.
     is_failing_over: bool,
-    /// Told when somebody wrote: the round is to be ended.
+    /// Notified after a write, to schedule a flush.
     pub round: Rc<Notify>,
 }
 
 impl Seat {
-    /// Of a process that just began, and holds nothing.
+    /// Creates the driver of an idle node.
     pub fn new(
         (id, contact, settings): (Id, Contact, Settings),
         clock: Clock,
@@ -74,7 +74,7 @@ impl Seat {
         }
     }
 
-    /// Takes something in, and ends the round.
+    /// Handles one input and flushes.
     pub fn step(&mut self, input: Input, engine: &mut Engine, now: Millis) {
         let data = &mut Data { engine, now };
         self.node
@@ -82,10 +82,10 @@ impl Seat {
         self.flush(engine, now);
     }
 
-    /// A message of another member.
+    /// Handles a message from another member.
     ///
     /// # Errors
-    /// When it is none.
+    /// The message cannot be decoded.
     pub fn heard(
         &mut self,
         message: Bytes,
@@ -95,20 +95,20 @@ impl Seat {
         let Envelope { from, message } =
             Envelope::decode(message).map_err(std::io::Error::other)?;
         match message {
-            // A controller that is behind is asked again.
+            // Drop the request if the controller is slow: the node retries.
             Message::Ask(ask) => drop(self.controller.try_send((from, ask))),
             message => self.step(Input::Message { from, message }, engine, now),
         }
         Ok(())
     }
 
-    /// What the controller here has to say.
+    /// Sends a message of the local controller.
     pub fn tell(&mut self, to: Name, message: Message, engine: &mut Engine, now: Millis) {
         self.effects.push(Effect::Send { to, message });
         self.flush(engine, now);
     }
 
-    /// Ends a round: what was written leaves for the replicas, and replies that waited are looked at again.
+    /// Ends a round: sends writes to the replicas, and wakes the waiting connections.
     pub fn flush(&mut self, engine: &mut Engine, now: Millis) {
         let data = &mut Data { engine, now };
         self.node.flush(self.clock.now(), data, &mut self.effects);
@@ -120,7 +120,7 @@ impl Seat {
         }
         self.publish();
         if self.is_ahead {
-            // Whoever comes first may take all the room that there is: it is not always the same.
+            // The first connection to wake may use all the backlog's room, so vary the order for fairness.
             fastrand::shuffle(&mut self.waiting);
         }
         self.is_ahead = self.node.is_ahead(self.clock.now());
@@ -143,7 +143,7 @@ impl Seat {
                 let from = self.node.id().clone();
                 self.bus.send(&to, Envelope { from, message }.encode());
             }
-            Effect::Role(role) => tracing::info!(?role, "the map says what this member is"),
+            Effect::Role(role) => tracing::info!(?role, "role changed"),
             Effect::Left => self
                 .standing
                 .send_modify(|standing| standing.has_left = true),
@@ -156,7 +156,7 @@ impl Seat {
     fn publish(&self) {
         let (role, map) = (self.node.role(), self.node.map());
         let serves = match role {
-            // It holds nothing, and sends clients to who does.
+            // An idle node only redirects clients.
             Role::Idle => map.lacks_nobody() && map.knows(self.node.id()),
             Role::Primary { .. } => self.node.admits(false, self.clock.now()).is_ok(),
             Role::Replica { .. } => {
@@ -176,30 +176,30 @@ impl Seat {
         });
     }
 
-    /// How long until it wants to be called.
+    /// The time until the next tick.
     pub fn rest(&self) -> Duration {
         self.node.deadline().saturating_sub(self.clock.now())
     }
 
-    /// Whether a request for keys, which writes or does not, may be executed now.
+    /// Checks whether a request with keys may run now.
     ///
     /// # Errors
-    /// Why not, as Redis' error.
+    /// The Redis error to reply with.
     pub fn admits(&self, writes: bool) -> Result<(), Refusal> {
         self.node.admits(writes, self.clock.now())
     }
 
-    /// Where requests for a slot are answered.
+    /// Where a slot is served.
     pub fn route(&self, slot: u16) -> Route<'_> {
         let own = self.map().nodes.get(&self.node.id().name);
         match self.node.route(slot) {
-            // The process before was the primary: nobody is sent in a circle until another is.
+            // This pod's previous process was the primary. A redirect would loop until the failover.
             Route::Moved(to) if own.is_some_and(|own| own.contact == *to) => Route::Down,
             route => route,
         }
     }
 
-    /// Takes over what a command did that was executed just now. What its reply rests on, and whether it wrote.
+    /// Moves the last command's writes to the backlog. Returns the reply's barrier, and whether it wrote.
     pub fn executed(&mut self, engine: &mut Engine, now: Millis) -> (Barrier, bool) {
         let before = self.node.offset();
         let barrier = self.node.executed(&mut Data { engine, now });
@@ -211,7 +211,7 @@ impl Seat {
         (barrier, wrote)
     }
 
-    /// Whether replies may leave; if they wait, `cx` is woken when it is worth asking again.
+    /// Whether replies may be sent. If they must wait, `cx` is woken after the next round.
     pub fn verdict(&mut self, barrier: Barrier, cx: &Context<'_>) -> Verdict {
         let verdict = self.node.verdict(barrier, self.clock.now());
         if verdict == Verdict::Wait {
@@ -220,10 +220,10 @@ impl Seat {
         verdict
     }
 
-    /// How many replicas have written what a reply rests on.
+    /// The number of healthy replicas that have acknowledged a barrier.
     ///
     /// # Errors
-    /// Nobody can tell.
+    /// This node is not the primary of the barrier's epoch.
     pub fn written_by(&self, wrote: Barrier) -> Result<usize, Uncounted> {
         self.node.written_by(wrote, self.clock.now())
     }
@@ -243,17 +243,17 @@ impl Seat {
         self.node.slots_ok(self.clock.now())
     }
 
-    /// Wakes `cx` when others may have gone on.
+    /// Wakes `cx` after the next round.
     pub fn wake_later(&mut self, cx: &Context<'_>) {
         self.waiting.push(cx.waker().clone());
     }
 
-    /// Who holds which slots.
+    /// The latest known map.
     pub fn map(&self) -> &Map {
         self.node.map()
     }
 
-    /// The node, for those who ask about it.
+    /// The node's state machine.
     pub fn node(&self) -> &Node {
         &self.node
     }

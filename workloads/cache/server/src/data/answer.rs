@@ -1,29 +1,29 @@
-//! A command's reply, read again for those who do not speak Redis' protocol.
+//! Parses RESP replies for in-process callers, such as the HTTP API.
 
 use bytes::Bytes;
 use quorate_resp::integer;
 
-/// See the module.
+/// A parsed RESP2 reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// It was done.
+    /// A simple string, such as `+OK`.
     Done,
-    /// It was not, in Redis' words.
+    /// An error with its text.
     Error(String),
-    /// A number.
+    /// An integer.
     Integer(i64),
-    /// A value.
+    /// A bulk string.
     Value(Bytes),
-    /// There is none.
+    /// A null bulk string or array.
     Nothing,
-    /// Several.
+    /// An array.
     List(Vec<Answer>),
-    /// It was larger than any client may take.
+    /// The reply exceeded the output limit.
     TooLarge,
 }
 
 impl Answer {
-    /// Reads the next reply in version 2 of the protocol.
+    /// Parses and consumes the next reply.
     pub fn read(bytes: &mut Bytes) -> Option<Self> {
         let end = bytes.windows(2).position(|end| end == b"\r\n")?;
         let line = bytes.split_to(end + 2).slice(..end);

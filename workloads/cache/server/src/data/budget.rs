@@ -1,4 +1,4 @@
-//! Whether there is room for what is held outside the engine, and how keys go for it.
+//! Charges memory outside the engine to the budget, and evicts keys to make room for it.
 
 use bytes::Bytes;
 use quorate_cache_core::Millis;
@@ -6,13 +6,13 @@ use quorate_cache_core::Millis;
 use super::outside::{CONNECTION, NoRoom, PART_OF_CONNECTIONS, Room};
 use super::shard::{SCRATCH, Shard};
 
-/// So much they may take though no key can go for it, as on a replica.
+/// Connections may always use 1/N of the budget, even if nothing can be evicted, as on a replica.
 const LEAST_PART: u64 = 64;
-/// So much more than the engine knows of may be held until the next tick.
+/// External memory may grow by this much before the engine is told ahead of the next tick.
 const UNDECLARED: u64 = 256 << 10;
 
 impl Shard {
-    /// A connection's buffers take so much now, and took `before`. False when that is too much.
+    /// Updates a connection's buffer size from `before` to `now`. Returns false if that exceeds the limit.
     pub fn hold(&mut self, before: &mut usize, now: usize) -> bool {
         let held = self.outside.held - *before + now;
         if now > *before && !self.has_room(now - *before) {
@@ -24,21 +24,21 @@ impl Shard {
         true
     }
 
-    /// Adds to what another thread may take. Keys go for it by [`Shard::make_room`].
+    /// Grows another thread's reservation. [`Server::report_growth`] then evicts keys for it.
     pub fn widen(&mut self, room: &mut Room, more: usize) -> Result<(), NoRoom> {
         if (room.bytes() + more) as u64 > self.engine.ledger().budget / PART_OF_CONNECTIONS {
             return Err(NoRoom(
-                "OOM With its copies it takes more than a quarter of the memory",
+                "OOM The request and its copies need more than a quarter of the memory",
             ));
         }
         if !self.has_room(more) {
-            return Err(NoRoom("TRYAGAIN Too much waits for other clients"));
+            return Err(NoRoom("TRYAGAIN Other clients' buffers use too much memory"));
         }
         self.outside.lend(room, more);
         Ok(())
     }
 
-    /// Hands the output to another thread.
+    /// Takes the output buffer for another thread. A large one stays charged until it is dropped.
     pub fn lend(&mut self) -> Result<Bytes, NoRoom> {
         let bytes = std::mem::take(&mut self.output);
         if bytes.len() <= CONNECTION {
@@ -49,7 +49,7 @@ impl Shard {
         Ok(room.around(bytes))
     }
 
-    /// Whether connections may hold so many more bytes.
+    /// Whether connections may use this many more bytes.
     pub fn has_room(&self, more: usize) -> bool {
         let budget = self.engine.ledger().budget;
         let held = (self.outside.of_clients() + more) as u64;
@@ -57,7 +57,7 @@ impl Shard {
         held <= budget / LEAST_PART || held <= budget / PART_OF_CONNECTIONS && can_be_made
     }
 
-    /// All but the program.
+    /// The external memory that is tracked explicitly: connections and replication.
     fn counted(&self) -> u64 {
         let connections = self.outside.of_clients() + self.clients.len() * CONNECTION;
         let backlog = self.seat.as_ref().map_or(0, |seat| seat.node().held());
@@ -68,7 +68,7 @@ impl Shard {
         self.counted() + self.outside.program()
     }
 
-    /// Lets keys go for what has grown much: by the next tick connections may have taken all of their part.
+    /// Evicts keys now if external memory has grown a lot. By the next tick, connections could have used their whole share.
     pub fn make_room(&mut self) {
         if self.held_outside() > self.engine.ledger().declared + UNDECLARED {
             self.engine.declare(self.held_outside());
@@ -78,7 +78,7 @@ impl Shard {
         }
     }
 
-    /// Looks what the process takes, unless that was done a moment ago.
+    /// Samples the resident set size, if that is due.
     pub fn look(&mut self, now: Millis) {
         let resident = self.outside.resident.as_ref();
         if !resident.is_some_and(|resident| resident.is_due(now)) {
@@ -92,7 +92,7 @@ impl Shard {
         self.make_room();
     }
 
-    /// Tells the engine how it is, also where that is less than before.
+    /// Reports the external memory to the engine, including decreases.
     pub fn declare(&mut self, now: Millis) {
         self.look(now);
         self.engine.declare(self.held_outside());

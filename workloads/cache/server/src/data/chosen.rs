@@ -1,4 +1,4 @@
-//! Which clients CLIENT LIST and CLIENT KILL mean.
+//! The filters of `CLIENT LIST` and `CLIENT KILL`.
 
 use std::net::SocketAddr;
 
@@ -6,21 +6,21 @@ use quorate_resp::{Args, integer};
 
 use super::clients::Client;
 
-/// All of these have to hold.
+/// A conjunction of client filters.
 #[derive(Default)]
 pub struct Chosen {
     ids: Vec<i64>,
     from: Option<String>,
-    /// Where they came to.
+    /// `LADDR`.
     to: Option<String>,
-    /// They are of this type: all are of one.
+    /// A `TYPE` other than `normal`, which matches no client.
     is_other_type: bool,
-    /// Who asks is not meant.
+    /// `SKIPME`: the calling client's id.
     spares: Option<u64>,
 }
 
 impl Chosen {
-    /// What CLIENT LIST takes, in Redis' words where it takes it not: `TYPE type`, or `ID id ...`.
+    /// Parses the arguments of CLIENT LIST: `TYPE type` or `ID id ...`. Errors have Redis's texts.
     pub fn listed(args: Args<'_>) -> Result<Self, String> {
         let mut chosen = Self::default();
         match (word(args, 2).as_str(), args.len()) {
@@ -36,7 +36,7 @@ impl Chosen {
         Ok(chosen)
     }
 
-    /// What CLIENT KILL takes: filters with their values. `own` is the client that asks.
+    /// Parses the filters of CLIENT KILL. `own` is the calling client's id.
     pub fn killed(args: Args<'_>, own: u64) -> Result<Self, String> {
         let mut chosen = Self {
             spares: Some(own),
@@ -65,7 +65,7 @@ impl Chosen {
         Ok(chosen)
     }
 
-    /// The one that came from there.
+    /// Matches the client with this remote address.
     pub fn at(address: String) -> Self {
         Self {
             from: Some(address),
@@ -82,7 +82,7 @@ impl Chosen {
         Ok(())
     }
 
-    /// Whether this one is meant; clients come to `address`.
+    /// Whether a client matches. `address` is the listener's address.
     pub fn means(&self, client: &Client, address: SocketAddr) -> bool {
         let is = |wanted: &Option<String>, own: SocketAddr| {
             let wanted = wanted.as_ref();

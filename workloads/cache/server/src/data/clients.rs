@@ -1,4 +1,4 @@
-//! Who is connected.
+//! The registry of connected clients.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -12,34 +12,34 @@ use quorate_cache_core::{Millis, Session};
 use quorate_resp::Version;
 use tokio::sync::Notify;
 
-/// One connection, as others see it.
+/// The part of a connection's state that other connections can see.
 pub struct Client {
     pub id: u64,
     pub from: SocketAddr,
     pub since: Millis,
-    /// When it was answered last.
+    /// The time of its latest request.
     pub seen: Cell<Millis>,
-    /// What it wrote last.
+    /// The barrier of its latest write.
     pub wrote: Cell<Barrier>,
-    /// What became of its latest WAIT.
+    /// The state of its WAIT.
     pub patience: Cell<Patience>,
-    /// Its own connection has it in hand while it is answered.
+    /// Borrowed by its own connection during a request.
     pub session: RefCell<Session>,
     ends: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
-/// How a client takes it that there are too few replicas.
+/// Whether a client is blocked in WAIT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Patience {
-    /// It waits for none.
+    /// Not blocked.
     #[default]
     None,
-    /// It waits.
+    /// Blocked.
     Waits,
-    /// Its time was ended by another.
+    /// Ended by `CLIENT UNBLOCK ... TIMEOUT`.
     Over,
-    /// The same, and it is told so.
+    /// Ended by `CLIENT UNBLOCK ... ERROR`.
     Unblocked,
 }
 
@@ -58,18 +58,18 @@ impl Client {
         }
     }
 
-    /// One without a connection, whom nobody is shown.
+    /// An unlisted client without a connection, for jobs.
     pub fn beside(now: Millis) -> Self {
         Self::new(0, ([0, 0, 0, 0], 0).into(), now, false)
     }
 
-    /// Ends its connection when what it has sent is answered.
+    /// Closes the connection after its pending requests.
     pub fn end(&self) {
         self.ends.set(true);
         self.wake();
     }
 
-    /// Ends its WAIT; false if it has none.
+    /// Ends its WAIT. Returns false if it is not blocked.
     pub fn unblock(&self, how: Patience) -> bool {
         let waits = self.patience.get() == Patience::Waits;
         if waits {
@@ -85,7 +85,7 @@ impl Client {
         }
     }
 
-    /// Whether it is to end; if not, `cx` is woken when it is, or when its WAIT is.
+    /// Whether the connection should close. If not, `cx` is woken by a close or an unblock.
     pub fn is_ending(&self, cx: &Context<'_>) -> bool {
         if self.ends.get() {
             return true;
@@ -100,7 +100,7 @@ impl Client {
         false
     }
 
-    /// As `CLIENT LIST` shows it; `session` is its own.
+    /// The client's line in `CLIENT LIST`. `session` must be its own.
     pub fn line(&self, session: &Session, address: SocketAddr, now: Millis) -> String {
         let seconds = |since: Millis| now.saturating_sub(since) / 1000;
         let [library, version] = session.library.each_ref();
@@ -123,12 +123,12 @@ impl Client {
     }
 }
 
-/// Everybody who is connected.
+/// All connected clients.
 #[derive(Default)]
 pub struct Clients {
     by_id: BTreeMap<u64, Rc<Client>>,
     last: u64,
-    /// All are to end: told when the last one is gone.
+    /// Set during shutdown, and notified when the last client has disconnected.
     gone: Option<Rc<Notify>>,
 }
 
@@ -151,7 +151,7 @@ impl Clients {
         }
     }
 
-    /// Ends every connection when what it has sent is answered. Answers who is told when all are gone.
+    /// Closes every connection after its pending requests. The result is notified when all are closed.
     pub fn end_all(&mut self) -> Rc<Notify> {
         let gone = self.gone.get_or_insert_default();
         if self.by_id.is_empty() {
@@ -176,7 +176,7 @@ impl Clients {
         self.by_id.values().map(|client| &**client)
     }
 
-    /// Those that are meant as `CLIENT LIST` shows them; `own` is the session of who asks.
+    /// The `CLIENT LIST` lines of the matching clients. `own` is the caller's session, which is already borrowed.
     pub fn lines(
         &self,
         is_meant: impl Fn(&Client) -> bool,

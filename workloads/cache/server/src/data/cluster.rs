@@ -1,4 +1,4 @@
-//! The tasks of the data thread that only a member of a cluster has.
+//! The data thread's cluster tasks: the node's event loop and the bus listener.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,12 +19,12 @@ use super::now;
 use super::shard::Shard;
 use crate::cluster::{Place, Seat, Standing};
 
-/// As many members as a cluster can have, of which each has a connection, and one more that its process before left behind.
+/// Two per member: its connection, and a stale one from its previous process.
 const MOST_CONNECTIONS: usize = 2 * MOST_MEMBERS;
 
 type Shared = Rc<RefCell<Shard>>;
 
-/// Takes the member's seat: from now on it speaks with the others. Answers what is told of it.
+/// Starts the node and its bus listener. Returns a receiver of its status.
 pub fn take(shard: &Shared, place: Place, tls: Option<Arc<Tls>>) -> watch::Receiver<Standing> {
     let Place {
         id,
@@ -57,7 +57,7 @@ pub fn take(shard: &Shared, place: Place, tls: Option<Arc<Tls>>) -> watch::Recei
         loop {
             let rest = with(&shard, |seat, _| seat.rest());
             tokio::select! {
-                // All connections that have something to do have done it: then what they wrote leaves together.
+                // This runs after all ready connections, so their writes are replicated in one batch.
                 () = round.notified() => with(&shard, |seat, engine| seat.flush(engine, now())),
                 Some((to, message)) = tells.recv() => {
                     with(&shard, |seat, engine| seat.tell(to, message, engine, now()));
@@ -77,10 +77,10 @@ pub fn take(shard: &Shared, place: Place, tls: Option<Arc<Tls>>) -> watch::Recei
     seen
 }
 
-/// Hands over what rests on this member, while it answers on.
+/// Shuts the node down gracefully. Clients are still served in the meantime.
 pub async fn leave(shard: &Shared, mut standing: watch::Receiver<Standing>) {
     with(shard, |seat, engine| seat.step(Input::Leave, engine, now()));
-    // The seat is gone with the thread alone.
+    // The sender is dropped only when the thread ends.
     let _ = standing.wait_for(|standing| standing.has_left).await;
 }
 
@@ -104,7 +104,7 @@ async fn accept(
         match listener.accept().await {
             Ok((stream, from)) => {
                 let Ok(permit) = Arc::clone(&open).try_acquire_owned() else {
-                    tracing::warn!(%from, "there are more connections than members");
+                    tracing::warn!(%from, "refused a bus connection: too many are open");
                     continue;
                 };
                 let heard = hear(Rc::clone(&shard), stream, tls.clone(), Arc::clone(&cluster));
@@ -114,7 +114,7 @@ async fn accept(
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept connections of members");
+                tracing::warn!(%error, "cannot accept bus connections");
                 tokio::time::sleep(super::ACCEPT_PAUSE).await;
             }
         }
@@ -135,6 +135,6 @@ async fn hear(shard: Shared, stream: TcpStream, tls: Option<Arc<Tls>>, cluster: 
         .await
     };
     if let Err(error) = heard.await {
-        tracing::debug!(%error, "a connection of a member ended");
+        tracing::debug!(%error, "bus connection closed");
     }
 }

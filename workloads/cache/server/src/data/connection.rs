@@ -1,4 +1,4 @@
-//! One connection. What it has sent is answered in order, whole requests at a time; while it is idle it holds no buffer.
+//! A client connection. It executes complete requests in order, and holds no buffers while idle.
 //!
 //! Many clients write a whole pipeline before they read any reply, so the connection keeps reading while replies are unsent.
 
@@ -22,34 +22,34 @@ use super::shard::{SCRATCH, Shard};
 use super::waiting::Waiting;
 use super::{now, requests};
 
-/// A client that takes nothing of its replies for this long is gone. (In tests sooner.)
+/// A client that reads none of its replies for this long is disconnected. Tests use a shorter time.
 const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
-/// Replies of so many bytes are sent before more requests are answered, as long as the client reads them.
+/// Replies are sent when they reach this size, before more requests run, as long as the client reads them.
 const ENOUGH: usize = 256 << 10;
-/// Of the room that a large reply needed so much is kept for the next.
+/// The capacity that the shared output buffer keeps after a large reply.
 const KEPT: usize = 2 * ENOUGH;
-/// So much of a session is part of what any connection is reckoned to take.
+/// This much session state is included in the fixed cost of a connection.
 const LITTLE: usize = 512;
-/// So much is read of what follows on a WAIT; the rest is left to the socket.
+/// The maximum input buffered behind a WAIT. The rest stays in the socket.
 const AHEAD: usize = 256 << 10;
 
 pub struct Connection {
     conn: Impatient<Conn>,
     client: Rc<Client>,
     parser: Parser,
-    /// What it has sent and is not answered: a piece of a request, or whole ones that wait for their turn.
+    /// Unexecuted input: a partial request, or complete ones that are waiting.
     input: Vec<u8>,
     /// The length of the prefix of `input` that has been answered already.
     consumed: usize,
-    /// Whether there may be whole requests in it.
+    /// Whether `input` may contain complete requests.
     is_behind: bool,
-    /// Whether the first of them waits for the replicas.
+    /// Whether the first of them waits for slow replicas or a failover.
     is_early: bool,
-    /// The request before them, if that is a WAIT.
+    /// The WAIT that blocks them.
     waiting: Option<Waiting>,
-    /// What the latest replies rest on: they leave when it holds.
+    /// The condition for sending the latest replies.
     barrier: Barrier,
-    /// Replies that the client has not taken yet, from `sent` on.
+    /// Unsent replies, from `sent` on.
     output: Vec<u8>,
     sent: usize,
     /// Later replies, which follow `output`, and their total length.
@@ -58,7 +58,7 @@ pub struct Connection {
     is_flushed: bool,
     /// Nothing more is read.
     ends: bool,
-    /// What the two buffers and its session take, as the shard knows it.
+    /// The memory of the buffers and session, as last charged to the budget.
     held: usize,
 }
 
@@ -85,7 +85,7 @@ impl Connection {
         }
     }
 
-    /// Until either side ends it.
+    /// Serves the connection until either side closes it.
     pub async fn serve(mut self, shard: &RefCell<Shard>) -> io::Result<()> {
         let ended = poll_fn(|cx| self.poll(cx, shard)).await;
         shard.borrow_mut().hold(&mut self.held, 0);
@@ -119,7 +119,7 @@ impl Connection {
                         Poll::Ready(ended) => return Poll::Ready(ended.map(drop)),
                         Poll::Pending if self.client.is_ending(cx) => self.ends = true,
                         Poll::Pending => {
-                            // Replies that had to wait are taken by now.
+                            // The buffered replies have been sent by now.
                             if self.held > 0 {
                                 self.weigh(shard);
                             }
@@ -139,7 +139,7 @@ impl Connection {
     /// Takes one step while the client is not reading its replies: buffers more requests, or executes buffered ones.
     ///
     /// Requests are executed only while they take more memory than the unsent replies. A pipeline of reads therefore waits as
-    /// requests, and a pipeline of writes as replies. At a limit the connection waits until the client reads, or `STALL` ends it.
+    /// requests, and a pipeline of writes as replies. At a limit it waits until the client reads, or for `WRITE_TIMEOUT`.
     fn poll_read_ahead(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> Poll<io::Result<()>> {
         if self.ends {
             return Poll::Pending;
@@ -190,7 +190,7 @@ impl Connection {
         self.output.len() - self.sent + self.queued_bytes
     }
 
-    /// Lets the client wait. Meanwhile it is read on, since only so it is found out that somebody is gone.
+    /// Polls a blocking WAIT. It keeps reading, because that is the only way to notice a disconnect.
     fn poll_wait(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> Poll<io::Result<()>> {
         let waiting = self.waiting.as_mut();
         if waiting.is_none_or(|waiting| waiting.poll(cx, &self.client, shard).is_ready()) {
@@ -225,7 +225,7 @@ impl Connection {
         read.map_ok(|()| buffer.filled().len())
     }
 
-    /// Answers what came; what is left is kept.
+    /// Executes the received requests and buffers the remainder.
     fn take_in(&mut self, shard: &mut Shard, came: &[u8]) {
         if self.input.is_empty() {
             let taken = self.answer(shard, came);
@@ -236,7 +236,7 @@ impl Connection {
         self.answer_buffered(shard);
     }
 
-    /// Answers the next buffered requests. The buffer is compacted only when half of it is consumed, to keep copying linear.
+    /// Executes buffered requests. The buffer is compacted only when half of it is consumed, to keep copying linear.
     fn answer_buffered(&mut self, shard: &mut Shard) {
         let mut input = std::mem::take(&mut self.input);
         let mut consumed = std::mem::take(&mut self.consumed);
@@ -250,7 +250,7 @@ impl Connection {
         (self.input, self.consumed) = (input, consumed);
     }
 
-    /// Answers whole requests, as long as there is room for replies. How many bytes they took.
+    /// Executes complete requests while the output has room. Returns the number of consumed bytes.
     fn answer(&mut self, shard: &mut Shard, input: &[u8]) -> usize {
         let (now, mut at) = (now(), 0);
         let came = Instant::now();
@@ -281,7 +281,7 @@ impl Connection {
                         let was_known = session.is_known;
                         let answered =
                             requests::answer(shard, &self.client, session, args, taken, now);
-                        // Where one ends the next begins: the clock is asked once for each.
+                        // One request's end is the next one's start, so the clock is read once per request.
                         let ended = Instant::now();
                         let micros = ended.duration_since(begun).as_micros() as u64;
                         let from = self.client.from;
@@ -313,15 +313,15 @@ impl Connection {
         at
     }
 
-    /// Sends the replies that were just made, as far as they may leave and the client takes them at once.
+    /// Sends the new replies if their barrier holds, and buffers what the socket does not accept.
     fn reply(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> io::Result<()> {
-        // However this ends, the next client finds none of it.
+        // Take the shared buffer, so that no error path leaves these replies to the next client.
         let mut output = std::mem::take(&mut shard.output);
         let is_next = self.unsent() == 0;
         let sent = match self.verdict(cx, shard) {
             Verdict::Go if is_next => self.send_at_once(cx, &output)?,
             Verdict::Go | Verdict::Wait => 0,
-            Verdict::Gone => return Err(io::Error::other("another may be the primary")),
+            Verdict::Gone => return Err(io::Error::other("this node may no longer be the primary")),
         };
         if sent == output.len() {
             output.clear();
@@ -336,7 +336,7 @@ impl Connection {
         Ok(())
     }
 
-    /// How many bytes the client took.
+    /// Writes without blocking. Returns the number of written bytes.
     fn send_at_once(&mut self, cx: &mut Context<'_>, output: &[u8]) -> io::Result<usize> {
         let mut sent = 0;
         while sent < output.len() {
@@ -350,7 +350,7 @@ impl Connection {
         Ok(sent)
     }
 
-    /// Whether the replies that were made last may leave.
+    /// Whether the latest replies may be sent.
     fn verdict(&mut self, cx: &Context<'_>, shard: &mut Shard) -> Verdict {
         let verdict = match &mut shard.seat {
             Some(seat) => seat.verdict(self.barrier, cx),
@@ -362,7 +362,7 @@ impl Connection {
         verdict
     }
 
-    /// Waits until what the replies rest on holds.
+    /// Waits until the replies' barrier holds.
     fn poll_release(&mut self, cx: &Context<'_>, shard: &RefCell<Shard>) -> Poll<io::Result<()>> {
         if self.barrier == Barrier::default() {
             return Poll::Ready(Ok(()));
@@ -370,8 +370,8 @@ impl Connection {
         match self.verdict(cx, &mut shard.borrow_mut()) {
             Verdict::Go => Poll::Ready(Ok(())),
             Verdict::Wait if !self.client.is_ending(cx) => Poll::Pending,
-            // Nobody may see what may be lost.
-            _ => Poll::Ready(Err(io::Error::other("another may be the primary"))),
+            // The replies reflect state that may be lost, so they must not be sent.
+            _ => Poll::Ready(Err(io::Error::other("this node may no longer be the primary"))),
         }
     }
 
@@ -403,7 +403,7 @@ impl Connection {
         (self.queued, self.queued_bytes) = (VecDeque::new(), 0);
     }
 
-    /// Says what it takes. Who takes too much loses the connection, as in Redis.
+    /// Charges the connection's memory to the budget. A client that uses too much is disconnected, as in Redis.
     fn weigh(&mut self, shard: &mut Shard) {
         let state = self.client.session.borrow().size() + self.parser.size();
         let buffers = self.input.capacity() + self.output.capacity() + self.queued_bytes;

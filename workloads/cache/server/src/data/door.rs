@@ -1,5 +1,5 @@
-//! The way from other threads to the keys: an errand is run on the data thread in one moment, as a connection's requests are,
-//! and what it came to leaves when it may.
+//! Jobs: how other threads access the keyspace. A job runs atomically on the data thread. Like a connection's reply, its result
+//! is returned only when its barrier holds.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -19,32 +19,32 @@ use super::outside::{NoRoom, Room};
 use super::shard::Shard;
 use super::{now, requests};
 
-/// So many errands wait to be run; whoever comes then waits too.
+/// The capacity of the job queue. Further callers wait.
 const QUEUE: usize = 1024;
 
 type Errand = Box<dyn FnOnce(&mut Desk<'_>) -> Told + Send>;
-/// Tells whoever asked.
+/// Delivers a job's result to its caller.
 type Told = Box<dyn FnOnce() + Send>;
 
-/// What an errand came to may be lost, or the thread has ended: nobody knows whether it had an effect.
+/// The job's effect may be lost, or the data thread has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lost;
 
-/// See the module.
+/// Submits jobs to the data thread.
 #[derive(Clone)]
 pub struct Door(mpsc::Sender<Errand>);
 
-/// Where errands come in.
+/// The data thread's end of the job queue.
 pub struct Errands(mpsc::Receiver<Errand>);
 
-/// A door, and its other side.
+/// Creates the job queue.
 pub fn open() -> (Door, Errands) {
     let (sender, receiver) = mpsc::channel(QUEUE);
     (Door(sender), Errands(receiver))
 }
 
 impl Door {
-    /// Runs an errand, and waits until what it came to may be seen.
+    /// Runs a job, and waits until its result may be released.
     pub async fn run<T: Send + 'static>(
         &self,
         errand: impl FnOnce(&mut Desk<'_>) -> T + Send + 'static,
@@ -52,7 +52,7 @@ impl Door {
         let (sender, receiver) = oneshot::channel();
         let errand: Errand = Box::new(move |desk| {
             let came = errand(desk);
-            // Whoever asked may be gone.
+            // The caller may have been cancelled.
             Box::new(move || drop(sender.send(came)))
         });
         self.0.send(errand).await.map_err(|_| Lost)?;
@@ -60,7 +60,7 @@ impl Door {
     }
 }
 
-/// What an errand has: the commands of a client that has just connected.
+/// Lets a job run commands, like a newly connected client.
 pub struct Desk<'s> {
     shard: &'s mut Shard,
     client: &'s Client,
@@ -90,10 +90,10 @@ impl Desk<'_> {
         }
     }
 
-    /// Lets keys go for so many bytes more that another thread is to take; for a stranger none does.
+    /// Grows a reservation for another thread, evicting keys if needed. It requires authentication.
     ///
     /// # Errors
-    /// Why not.
+    /// The client is not authenticated, or there is not enough memory.
     pub fn widen(&mut self, room: &mut Room, more: usize) -> Result<(), NoRoom> {
         if self.shard.is_stranger(&self.session) {
             return Err(NoRoom("NOAUTH Authentication required"));
@@ -103,23 +103,23 @@ impl Desk<'_> {
         Ok(())
     }
 
-    /// The same, of words.
+    /// Runs a command given by its arguments.
     pub fn say<const N: usize>(&mut self, words: [&[u8]; N]) -> Answer {
         self.ask(&Request::of(words))
     }
 
-    /// From so many requests a second on a key is a hot one.
+    /// Sets the requests per second from which a key is hot.
     pub fn set_hot_key_requests(&mut self, requests: u32) {
         self.shard.engine.set_hot_key_requests(requests);
     }
 }
 
 impl Errands {
-    /// Runs them until no door leads here any more.
+    /// Runs jobs until all handles are dropped.
     pub async fn run(mut self, shard: Rc<RefCell<Shard>>) {
         let client = Client::beside(now());
         while let Some(errand) = self.0.recv().await {
-            // Nobody knows before whether it writes.
+            // Any job may write, so all wait while writes are paused.
             poll_fn(|cx| shard.borrow_mut().poll_replicas(cx)).await;
             let (told, barrier) = {
                 let shard = &mut *shard.borrow_mut();
@@ -153,7 +153,7 @@ impl Errands {
     }
 }
 
-/// Waits until what rests on this may be seen; false if nobody may see it.
+/// Waits until a barrier holds. Returns false if it never will.
 async fn may_leave(shard: &RefCell<Shard>, barrier: Barrier) -> bool {
     poll_fn(|cx| {
         let verdict = match &mut shard.borrow_mut().seat {

@@ -1,4 +1,4 @@
-//! `INFO`, in Redis' words: programs read it.
+//! The `INFO` command. Its field names are Redis's, because tools parse them.
 
 use std::fmt::Write as _;
 
@@ -8,10 +8,10 @@ use quorate_cache_core::{Millis, Section};
 use super::shard::Shard;
 use crate::cluster::Seat;
 
-/// The version of Redis whose commands these are: clients go by it.
+/// The reported Redis version. Clients choose features by it.
 const REDIS: &str = "7.0.15";
 
-/// These sections, whose names are in lower case; all of them when none is named.
+/// Renders the requested sections, named in lower case, or all if none is named.
 pub fn of(shard: &Shard, asked: &[String], now: Millis) -> String {
     let is_general = |asked: &String| ["all", "default", "everything"].contains(&asked.as_str());
     let is_all = asked.is_empty() || asked.iter().any(is_general);
@@ -34,7 +34,7 @@ pub fn of(shard: &Shard, asked: &[String], now: Millis) -> String {
     text
 }
 
-/// What the engine does not know.
+/// The sections that do not come from the engine.
 fn of_process(shard: &Shard, now: Millis) -> Vec<Section> {
     let field = |name: &str, value: &dyn ToString| (name.to_owned(), value.to_string());
     let seconds = now.saturating_sub(shard.since) / 1000;

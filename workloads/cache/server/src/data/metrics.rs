@@ -1,5 +1,5 @@
-//! What a member counts. Objectives are made of `requests` and `unserved`: all, and those that were not served though
-//! nothing was wrong with them.
+//! The member's Prometheus metrics. The availability SLO is computed from `requests` and `unserved`, the valid requests that
+//! failed.
 
 use prometheus::local::LocalHistogram;
 use prometheus::{
@@ -8,17 +8,17 @@ use prometheus::{
 
 use super::Report;
 
-/// Errors that are the member's fault, or its cluster's; all others are the client's.
+/// The error codes that are the server's fault. All others are client errors.
 const UNSERVED: [&str; 5] = ["OOM", "CLUSTERDOWN", "NOREPLICAS", "TRYAGAIN", "LOADING"];
 
-/// What the data thread counts as it goes, and what it publishes now and then.
+/// The data thread's metrics.
 #[derive(Clone)]
 pub struct Metrics {
-    /// From when requests of a client were there until they were answered; what is new is published with the rest.
+    /// The execution time of each batch of a client's requests. It is flushed by `publish`.
     pub seconds: LocalHistogram,
     /// Connections beyond the limit.
     pub refused: IntCounter,
-    /// Connections that took too much memory for what they wait for.
+    /// Connections closed for exceeding their buffer limit.
     pub overflowed: IntCounter,
     unserved: IntCounterVec,
     requests: IntCounter,
@@ -54,13 +54,13 @@ impl Metrics {
         let seconds = Histogram::with_opts(
             HistogramOpts::new(
                 "quorate_cache_batch_seconds",
-                "From when requests of a client were there until they were answered",
+                "Time to execute one batch of a client's requests",
             )
             .buckets(buckets),
         )?;
         registry.register(Box::new(seconds.clone()))?;
         let used = IntGaugeVec::new(
-            Opts::new("quorate_cache_used_bytes", "What the memory is spent on"),
+            Opts::new("quorate_cache_used_bytes", "Memory in use, by component"),
             &["part"],
         )?;
         registry.register(Box::new(used.clone()))?;
@@ -68,44 +68,44 @@ impl Metrics {
             seconds: seconds.local(),
             refused: counter(
                 "quorate_cache_refused_connections_total",
-                "Connections beyond maxClients",
+                "Connections refused because of maxClients",
             )?,
             overflowed: counter(
                 "quorate_cache_overflowed_connections_total",
-                "Connections that were closed since too much waited for them",
+                "Connections closed for exceeding their buffer limit",
             )?,
             unserved: counters(
                 "quorate_cache_unserved_total",
-                "Requests that were not served though nothing was wrong with them",
+                "Valid requests that failed, by error code",
                 "error",
             )?,
             requests: counter("quorate_cache_requests_total", "Requests")?,
             errors: counter(
                 "quorate_cache_errors_total",
-                "Requests that an error answered",
+                "Requests that got an error reply",
             )?,
             lookups: counters(
                 "quorate_cache_lookups_total",
-                "Keys that were asked for",
+                "Keyspace hits and misses",
                 "found",
             )?,
             gone: counters(
                 "quorate_cache_gone_total",
-                "Keys that went by themselves",
+                "Keys that expired or were evicted",
                 "reason",
             )?,
-            keys: gauge("quorate_cache_keys", "Keys that are there")?,
+            keys: gauge("quorate_cache_keys", "Keys in the keyspace")?,
             hot_keys: gauge(
                 "quorate_cache_hot_keys",
-                "Keys that are asked for as often as hot-key-requests says, or more often",
+                "Keys with at least hot-key-requests requests per second",
             )?,
             clients: gauge("quorate_cache_clients", "Connected clients")?,
-            budget: gauge("quorate_cache_budget_bytes", "What may be taken at most")?,
+            budget: gauge("quorate_cache_budget_bytes", "The memory limit (maxmemory)")?,
             used,
         })
     }
 
-    /// Counts an error, which is the beginning of this reply.
+    /// Counts an error reply if it is the server's fault.
     pub fn count_error(&self, reply: &[u8]) {
         let is = |code: &&&str| reply[1..].starts_with(code.as_bytes());
         if let Some(code) = UNSERVED.iter().find(is) {
@@ -113,7 +113,7 @@ impl Metrics {
         }
     }
 
-    /// Takes over what was published.
+    /// Updates the metrics from a report.
     pub fn publish(&self, report: &Report) {
         let raise =
             |counter: &IntCounter, to: u64| counter.inc_by(to.saturating_sub(counter.get()));

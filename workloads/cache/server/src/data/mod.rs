@@ -1,4 +1,4 @@
-//! The data thread: one engine, and every connection that speaks to it.
+//! The data thread: one engine and all its client connections.
 
 mod answer;
 mod budget;
@@ -50,67 +50,67 @@ use crate::cluster::Place;
 use connection::Connection;
 use shard::Shard;
 
-/// How often what there is to tell is published, at least.
+/// The maximum interval between reports.
 const REPORT_EVERY: Duration = Duration::from_millis(250);
-/// A client whose machine is gone is found out after this, as Redis does.
+/// The TCP keepalive time, as in Redis.
 const KEEPALIVE: Duration = Duration::from_secs(300);
-/// After an accept that failed (no file descriptors, say) the next try waits.
+/// The delay after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What the thread is told once.
+/// The data thread's configuration.
 pub struct Options {
-    /// The member's place, where it is one of many.
+    /// Set in cluster mode.
     pub place: Option<Place>,
-    /// What comes from other threads.
+    /// Jobs from other threads.
     pub errands: Errands,
-    /// What the engine is told.
+    /// The engine's settings.
     pub engine: quorate_cache_core::Settings,
-    /// What clients may take.
+    /// The client limits.
     pub limits: Limits,
-    /// What the process takes; none where it is not the member's alone.
+    /// Samples the resident set size. `None` if the process is shared, as in tests.
     pub resident: Option<Resident>,
-    /// With certificates clients speak TLS.
+    /// Enables TLS for clients.
     pub tls: Option<Arc<Tls>>,
-    /// Touched as long as the thread moves.
+    /// Touched regularly, for the liveness probe.
     pub heartbeat: Heartbeat,
     /// Counts requests and their times.
     pub metrics: Metrics,
 }
 
-/// What clients may take.
+/// Limits on clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Connections at a time.
+    /// The maximum number of connections.
     pub clients: usize,
-    /// Bytes of a key.
+    /// The maximum key size in bytes.
     pub key: usize,
-    /// Bytes of a value.
+    /// The maximum value size in bytes.
     pub value: usize,
-    /// Bytes of a command that is not complete.
+    /// The maximum buffered input in bytes.
     pub request: usize,
-    /// Bytes that wait to be taken.
+    /// The maximum buffered output in bytes.
     pub output: usize,
 }
 
-/// What there is to tell of the thread, now and then.
+/// A periodic snapshot of the data thread's statistics.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// Who takes how much memory.
+    /// The use of the memory budget.
     pub ledger: Ledger,
-    /// What the engine counted.
+    /// The engine's counters.
     pub statistics: Statistics,
-    /// How many keys there are.
+    /// The number of keys.
     pub keys: u64,
-    /// How many of them are hot.
+    /// The number of hot keys.
     pub hot_keys: u64,
-    /// How many clients are connected.
+    /// The number of connected clients.
     pub clients: u64,
-    /// What the process takes for itself, of what is declared.
+    /// The untracked part of the external memory: the program itself.
     pub program: u64,
 }
 
 impl Report {
-    /// As the status document has it.
+    /// Converts to the member's status document.
     pub fn status(&self) -> CacheMemberStatus {
         CacheMemberStatus {
             role: None,
@@ -126,7 +126,7 @@ impl Report {
     }
 }
 
-/// The thread, while it runs.
+/// A handle to the running data thread.
 pub struct Running {
     /// The latest report.
     pub reports: watch::Receiver<Report>,
@@ -134,14 +134,14 @@ pub struct Running {
 }
 
 impl Running {
-    /// Waits for the end.
+    /// Waits for the thread to exit.
     pub async fn ended(self) -> io::Result<()> {
         let ended = tokio::task::spawn_blocking(move || self.thread.join()).await?;
         ended.map_err(|_| io::Error::other("the data thread panicked"))
     }
 }
 
-/// Serves clients from now on, until it is told to stop and those who are connected have their replies.
+/// Starts the data thread. After `stop` it exits once the connected clients have their replies.
 ///
 /// # Errors
 /// The thread cannot be started.
@@ -159,7 +159,7 @@ pub fn start(
             let runtime = runtime.enable_all().build_local(LocalOptions::default());
             let served = runtime.and_then(|it| it.block_on(serve(listener, options, sender, stop)));
             if let Err(error) = served {
-                tracing::error!(%error, "clients cannot be served");
+                tracing::error!(%error, "the data thread failed");
             }
         })?;
     Ok(Running { reports, thread })
@@ -189,7 +189,7 @@ async fn serve(
     let left = place.map(|place| cluster::take(&shard, place, tls.clone()));
     let errands = spawn_local(errands.run(Rc::clone(&shard)));
     spawn_local(tick(Rc::clone(&shard), reports, heartbeat));
-    // Whoever takes over is told to clients that come meanwhile.
+    // Keep accepting during the failover, so that new clients are redirected to the new primary.
     let leaves = async {
         stop.cancelled().await;
         if let Some(left) = left {
@@ -215,7 +215,7 @@ async fn serve(
     drop(listener);
     let gone = shard.borrow_mut().clients.end_all();
     gone.notified().await;
-    // The other listeners end theirs too.
+    // Wait for the HTTP listener's jobs too.
     errands.await.map_err(io::Error::other)
 }
 
@@ -254,7 +254,7 @@ async fn connection(
     shard.borrow_mut().clients.remove(id);
 }
 
-/// Keys expire though nobody asks for them, and what there is to tell is published.
+/// Runs active expiry and publishes reports.
 async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbeat: Heartbeat) {
     let mut report_at = tokio::time::Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! What is held of the budget outside the engine: by the program, by connections, by other threads, for replicas.
+//! Accounting of memory outside the engine: the program, connections, and reservations of other threads.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -7,34 +7,34 @@ use bytes::Bytes;
 
 use super::resident::Resident;
 
-/// What a connection takes that is idle: its task, and the kernel's part is not ours.
+/// The cost of an idle connection: its task. Kernel buffers are not counted.
 pub const CONNECTION: usize = 2 << 10;
-/// So much of the memory connections may take; beyond it they lose what they wait for, and the keys stay.
+/// Connections may use 1/N of the memory. Beyond that they are closed, instead of evicting more keys.
 pub const PART_OF_CONNECTIONS: u64 = 4;
 
-/// See the module.
+/// The memory charged to the budget from outside the engine.
 #[derive(Default)]
 pub struct Outside {
-    /// What the buffers of all connections take.
+    /// The buffers of all connections.
     pub held: usize,
-    /// What other threads have room for.
+    /// The sum of all reservations.
     lent: Arc<AtomicUsize>,
-    /// None where the process is not the member's alone.
+    /// `None` if the process is shared, as in tests.
     pub resident: Option<Resident>,
 }
 
 impl Outside {
-    /// What the process takes for itself.
+    /// The untracked memory of the process.
     pub fn program(&self) -> u64 {
         self.resident.as_ref().map_or(0, Resident::unknown)
     }
 
-    /// What connections and other threads hold.
+    /// The memory of connections and reservations.
     pub fn of_clients(&self) -> usize {
         self.held + self.lent.load(Relaxed)
     }
 
-    /// Adds to what another thread may take.
+    /// Grows a reservation.
     pub fn lend(&self, room: &mut Room, more: usize) {
         room.of.get_or_insert_with(|| Arc::clone(&self.lent));
         self.lent.fetch_add(more, Relaxed);
@@ -42,24 +42,24 @@ impl Outside {
     }
 }
 
-/// Memory that another thread may take. It counts as a connection's until this is dropped.
+/// Memory reserved for another thread. It counts as connection memory until dropped.
 #[derive(Debug, Default)]
 pub struct Room {
     bytes: usize,
     of: Option<Arc<AtomicUsize>>,
 }
 
-/// Why there is none, in Redis' words.
+/// A refused reservation, with its Redis error text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoRoom(pub &'static str);
 
 impl Room {
-    /// How much it is.
+    /// The reserved size.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Keeps as much as these bytes take, as long as they live.
+    /// Shrinks the reservation to these bytes, and ties it to their lifetime.
     pub fn around(mut self, bytes: Vec<u8>) -> Bytes {
         self.shrink(bytes.len());
         Bytes::from_owner(Lent { bytes, _room: self })

@@ -1,4 +1,4 @@
-//! One request after the other: within the limits, by the engine or by the shell, and by the right member.
+//! Executes one request: checks limits and the lease, dispatches to the engine or the server, and redirects.
 
 use quorate_cache_core::cluster::member::{Barrier, Route};
 use quorate_cache_core::command::{self, Command};
@@ -9,23 +9,23 @@ use super::clients::Client;
 use super::shard::Shard;
 use super::shell;
 
-/// It runs what was queued since MULTI.
+/// The command that runs a queued transaction.
 const EXEC: &str = "exec";
 
-/// What becomes of a connection after a request.
+/// What the connection must do after a request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Answered {
-    /// It ends.
+    /// Close the connection.
     pub ends: bool,
-    /// What its reply rests on.
+    /// The condition for sending the reply.
     pub barrier: Barrier,
-    /// Whether that is more than what came before rests on.
+    /// Whether it wrote, so that its barrier supersedes earlier ones.
     pub wrote: bool,
-    /// It is answered when enough replicas have what was written, and what follows on it then too.
+    /// Block this and later requests until enough replicas have the client's writes.
     pub waits: Option<Wait>,
 }
 
-/// Answers a request of `length` bytes.
+/// Executes a request of `length` bytes.
 pub fn answer(
     shard: &mut Shard,
     client: &Client,
@@ -34,7 +34,7 @@ pub fn answer(
     length: usize,
     now: Millis,
 ) -> Answered {
-    // Any web page can make a browser send such a request here, and what follows would be commands (as Redis does it).
+    // Cross-protocol scripting: a web page can make a browser send HTTP here, with commands in the body. Redis does the same.
     if args.get(0).is_some_and(is_of_http) {
         return Answered {
             ends: true,
@@ -44,7 +44,7 @@ pub fn answer(
     let began = shard.output.len();
     let mut answered = Answered::default();
     let mut overflows = false;
-    // The engine keeps to that by itself.
+    // The engine applies CLIENT REPLY to its own replies.
     let mut is_silent = session.is_silent();
     let is_judged = length > shard.limits.key || shard.seat.is_some();
     let command = args
@@ -70,7 +70,7 @@ pub fn answer(
             if wrote {
                 client.wrote.set(barrier);
             }
-            // Who asks what the cluster is like is answered by whoever is asked.
+            // Commands without keys, such as CLUSTER INFO, need no lease.
             if wrote || command.is_some_and(|(_, for_keys)| for_keys) {
                 answered.barrier = barrier;
             }
@@ -107,7 +107,7 @@ fn is_of_http(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"POST") || name.eq_ignore_ascii_case(b"Host:")
 }
 
-/// Answers what is not even tried: a key that is too long, or what nobody may acknowledge now.
+/// Replies with an error and returns true if a key is too long, or if the primary cannot acknowledge the request now.
 fn is_refused(
     shard: &mut Shard,
     session: &mut Session,
@@ -140,7 +140,7 @@ fn is_for_keys(command: &Command, args: Args<'_>) -> bool {
     may_write(command) || command.keys(args).next().is_some()
 }
 
-/// What was queued since MULTI may write.
+/// EXEC counts as a write, because its queued commands may write.
 fn may_write(command: &Command) -> bool {
     command.is_write() || command.name == EXEC
 }
@@ -149,7 +149,7 @@ fn elsewhere(shard: &mut Shard, session: &Session, slot: u16) {
     let route = shard.seat.as_ref().map(|seat| seat.route(slot));
     let words = match route {
         Some(Route::Moved(contact)) => format!("MOVED {slot} {}:{}", contact.host, contact.client),
-        Some(Route::Later) => "TRYAGAIN The slot changes hands".to_owned(),
+        Some(Route::Later) => "TRYAGAIN The slot is being migrated".to_owned(),
         _ => format!("CLUSTERDOWN Hash slot {slot} not served"),
     };
     shard.reply(session).error(words);

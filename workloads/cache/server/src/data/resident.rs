@@ -1,5 +1,5 @@
-//! What the process takes that nobody counts: its program, the buffers of TLS and of HTTP, the group, the allocator's holes. The
-//! kernel is asked, and what is not known of it is part of the budget too.
+//! Charges untracked memory to the budget by sampling the resident set size: the program, TLS and HTTP buffers, the Raft member
+//! and allocator fragmentation.
 
 use std::fs::File;
 use std::io;
@@ -8,14 +8,14 @@ use std::os::unix::fs::FileExt;
 use quorate_cache_core::Millis;
 use rustix::param::page_size;
 
-/// To ask takes some microseconds.
+/// A sample takes a few microseconds.
 const EVERY: Millis = 10;
-/// One part of so many of the budget is overlooked: holes of the allocator are filled only if there is room to write.
+/// 1/N of the budget is ignored, because allocator holes are only reused if there is room for writes.
 const PART_OVERLOOKED: u64 = 50;
-/// No more is taken from the keys: where their going gives nothing back to the kernel, all would go.
+/// At most 1/N of the budget is charged. If eviction returned no memory to the kernel, all keys would be evicted otherwise.
 const PART_AT_MOST: u64 = 2;
 
-/// See the module.
+/// Reads the resident set size from `/proc/self/statm`.
 #[derive(Debug)]
 pub struct Resident {
     file: File,
@@ -24,7 +24,7 @@ pub struct Resident {
 }
 
 impl Resident {
-    /// Of this process.
+    /// Opens the sampler for this process.
     ///
     /// # Errors
     /// There is no `/proc`.
@@ -36,17 +36,17 @@ impl Resident {
         })
     }
 
-    /// What was not known of it, when it was looked at last.
+    /// The untracked memory at the last sample.
     pub fn unknown(&self) -> u64 {
         self.unknown
     }
 
-    /// Whether that is long ago, by a clock that may be set back.
+    /// Whether a sample is due. The clock may have been set back.
     pub fn is_due(&self, now: Millis) -> bool {
         now.abs_diff(self.looked) >= EVERY
     }
 
-    /// Asks the kernel. `known` is what is counted otherwise.
+    /// Takes a sample. `tracked` is the memory that is already accounted for.
     pub fn look(&mut self, known: u64, budget: u64, now: Millis) {
         self.looked = now;
         if let Some((resident, of_files)) = self.read() {
@@ -54,7 +54,7 @@ impl Resident {
         }
     }
 
-    /// The bytes that are resident, and those of them that files have.
+    /// The resident bytes, and the file-backed part of them.
     fn read(&self) -> Option<(u64, u64)> {
         let mut line = [0; 128];
         let length = self.file.read_at(&mut line, 0).ok()?;
@@ -64,7 +64,7 @@ impl Resident {
     }
 }
 
-/// What is counted may not be resident yet: it must not hide the program, which files have.
+/// Tracked memory may not be resident yet. It must not hide the program's file-backed pages, so those are always charged.
 fn unknown(resident: u64, of_files: u64, known: u64, budget: u64) -> u64 {
     let rest = resident.saturating_sub(of_files + known + budget / PART_OVERLOOKED);
     of_files + rest.min(budget / PART_AT_MOST)

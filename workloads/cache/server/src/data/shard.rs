@@ -1,4 +1,4 @@
-//! What the connections of the data thread share: the engine, and buffers that only who is being answered needs.
+//! The state that the data thread's connections share: the engine, and the buffers of the connection being served.
 
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
@@ -11,22 +11,22 @@ use super::outside::{CONNECTION, Outside, PART_OF_CONNECTIONS};
 use super::{Limits, Metrics, Report};
 use crate::cluster::Seat;
 
-/// What is read at once.
+/// The size of one socket read.
 pub const SCRATCH: usize = 64 << 10;
 
 pub struct Shard {
     pub engine: Engine,
     pub scout: Scout,
-    /// Its place, where it is one of many.
+    /// The cluster node, in cluster mode.
     pub seat: Option<Seat>,
     pub clients: Clients,
     pub metrics: Metrics,
-    /// Where clients connect to.
+    /// The client listener's address.
     pub address: SocketAddr,
     pub since: Millis,
-    /// What was just read.
+    /// The shared read buffer.
     pub scratch: Vec<u8>,
-    /// Replies to it.
+    /// The shared reply buffer.
     pub output: Vec<u8>,
     pub limits: Limits,
     pub outside: Outside,
@@ -36,7 +36,7 @@ pub struct Shard {
 impl Shard {
     pub fn new(engine: Settings, limits: Limits, address: SocketAddr, metrics: Metrics) -> Self {
         let has_password = engine.password.is_some();
-        // More than all connections together may hold could not wait for one.
+        // No single client may buffer more than all connections together.
         let room = (engine.memory / PART_OF_CONNECTIONS) as usize;
         let limits = Limits {
             output: limits.output.min(room),
@@ -62,7 +62,7 @@ impl Shard {
         }
     }
 
-    /// How large a request may be; of one who has yet to say the password it must be small.
+    /// The request size limits for a session. They are low before authentication.
     pub fn grammar(&self, session: &Session) -> quorate_resp::Limits {
         if self.is_stranger(session) {
             return quorate_resp::Limits::STRANGER;
@@ -74,12 +74,12 @@ impl Shard {
         }
     }
 
-    /// Whether somebody has yet to say the password.
+    /// Whether the session still has to authenticate.
     pub fn is_stranger(&self, session: &Session) -> bool {
         self.has_password && !session.is_known
     }
 
-    /// Whether there are more clients than may be.
+    /// Whether `maxclients` is exceeded.
     pub fn is_full(&self) -> bool {
         self.clients.len() > self.limits.clients
     }
@@ -99,7 +99,7 @@ impl Shard {
         Reply::new(&mut self.output, session.version)
     }
 
-    /// Expires what is due. When it wants to be called next.
+    /// Runs active expiry. Returns the time of the next tick.
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.declare(now);
         let next = self.engine.tick(now);

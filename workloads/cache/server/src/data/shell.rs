@@ -1,4 +1,4 @@
-//! The commands that are not the engine's: of the connections, and of the cluster.
+//! The commands that the server executes instead of the engine: `INFO`, `CLIENT`, `CLUSTER` and others.
 
 use quorate_cache_core::command::Command;
 use quorate_cache_core::{Millis, Session};
@@ -10,7 +10,7 @@ use super::information;
 use super::shard::Shard;
 use crate::cluster::commands;
 
-/// Answers one; its arity was checked.
+/// Executes a command whose arity has been checked.
 pub fn answer(
     shard: &mut Shard,
     command: &Command,
@@ -29,7 +29,7 @@ pub fn answer(
         "client" => of_clients(shard, client, session, args, now),
         "cluster" if shard.seat.is_some() => cluster(shard, session, args),
         "readonly" | "readwrite" | "asking" if shard.seat.is_some() => {
-            // Slots change hands in one step: nobody is sent to ask.
+            // Slot ownership changes atomically, so there are no ASK redirects and ASKING does nothing.
             session.readonly = command.name == "readonly" || session.readonly && command.name == "asking";
             shard.reply(session).ok();
         }
@@ -46,11 +46,11 @@ pub fn answer(
             reply.array(0);
         }
         "shutdown" => shard.reply(session).error(
-            "ERR this member belongs to a resource: scale or delete that, and its operator ends the member",
+            "ERR this member is managed by the operator: scale or delete its resource to stop it",
         ),
         "replicaof" | "slaveof" => shard
             .reply(session)
-            .error("ERR who follows whom is the operator's to say"),
+            .error("ERR replication is managed by the operator"),
         _ => shard
             .reply(session)
             .error("ERR This instance has cluster support disabled"),
@@ -88,7 +88,7 @@ fn of_clients(
         }
         b"kill" => kill(shard, session, args),
         b"unblock" => unblock(shard, session, args),
-        // Nobody is told of changes instead of another.
+        // Client tracking is not supported, so there is no redirection.
         b"getredir" => shard.reply(session).integer(-1),
         other => {
             let words = format!(

@@ -1,4 +1,4 @@
-//! The thread, by sockets.
+//! Tests of the data thread over TCP.
 
 mod memory;
 mod waiting;
@@ -77,7 +77,7 @@ impl Member {
     }
 }
 
-/// Sends this, and reads as much as is expected.
+/// Sends a request and checks the reply.
 fn ask(mut client: &TcpStream, request: &[u8], expected: &str) {
     client.write_all(request).unwrap();
     let mut reply = vec![0; expected.len()];
@@ -139,7 +139,7 @@ fn a_web_page_cannot_write() {
         let client = member.client();
         let _ = (&client).write_all(format!("{method} / HTTP/1.1\r\n{body}").as_bytes());
         let mut said = Vec::new();
-        // What it had not read makes the end a reset.
+        // Unread input turns the close into a reset.
         let _ = (&client).read_to_end(&mut said);
         assert!(!String::from_utf8_lossy(&said).contains("+OK"));
     }
@@ -197,7 +197,7 @@ fn nobody_gets_the_replies_of_one_who_is_gone() {
     let member = Member::start(LIMITS);
     let client = member.client();
     ask(&client, b"SET secret hunter2\r\n", "+OK\r\n");
-    // Many of them are gone after their request was read, and before the reply can leave.
+    // Many of these disconnect after their request is read and before the reply is sent.
     for _ in 0..200 {
         let gone = member.client();
         set_socket_linger(&gone, Some(Duration::ZERO)).unwrap();
@@ -231,7 +231,7 @@ fn clients_are_listed_and_killed() {
         ":1\r\n",
     );
     assert_eq!(rest(&other), b"");
-    // Who asks is spared unless it says otherwise.
+    // The caller is skipped unless it passes SKIPME no.
     for (request, reply) in [
         ("CLIENT KILL 127.0.0.1:1", "-ERR No such client"),
         ("CLIENT KILL TYPE normal", ":0"),

@@ -1,4 +1,4 @@
-//! `WAIT`: a client rests until enough replicas have what it wrote, or its time is over; nobody else does.
+//! `WAIT`: blocks one client until enough replicas have its writes, or until the timeout.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -10,15 +10,15 @@ use tokio::time::{Sleep, sleep};
 use super::clients::{Client, Patience};
 use super::shard::Shard;
 
-/// See the module.
+/// A WAIT in progress.
 pub struct Waiting {
     replicas: u64,
-    /// None if it has all the time in the world.
+    /// `None` if there is no timeout.
     until: Option<Pin<Box<Sleep>>>,
 }
 
 impl Waiting {
-    /// Its time begins now.
+    /// Blocks the client and starts the timeout.
     pub fn new(asked: Wait, client: &Client) -> Self {
         client.patience.set(Patience::Waits);
         let time = Some(Duration::from_millis(asked.millis)).filter(|time| !time.is_zero());
@@ -28,7 +28,7 @@ impl Waiting {
         }
     }
 
-    /// Replies when it is time.
+    /// Writes the reply once the wait is over.
     pub fn poll(&mut self, cx: &mut Context<'_>, client: &Client, shard: &mut Shard) -> Poll<()> {
         let seat = shard.seat.as_ref();
         let written = seat.map_or(Ok(0), |seat| seat.written_by(client.wrote.get()));

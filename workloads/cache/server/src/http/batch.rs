@@ -1,4 +1,4 @@
-//! `POST /cache:batch`: many keys with one request, in one moment; each operation succeeds or fails by itself.
+//! `POST /cache:batch`: many operations in one job. Each succeeds or fails independently.
 
 use std::sync::Arc;
 
@@ -25,11 +25,11 @@ use super::keys::{Found, KEYS, write};
 use super::refused::{Refused, Stop, checked, no_such_key};
 use crate::data::{Answer, Desk, Room};
 
-/// The data thread answers nobody else meanwhile.
+/// A batch blocks the data thread, so its size is limited.
 const MAX_OPERATIONS: usize = 1000;
-/// A value that is read is there in base64 twice, for a moment: by itself, and in the answer.
+/// A value that is read exists twice in base64 for a moment: by itself and in the response.
 const COPIES_OF_VALUE: usize = 3;
-/// The answer tells where a key of another member is, four times on its way and with three bytes for each of the key's.
+/// A redirect contains the key in up to four copies, with three bytes per key byte when percent-encoded.
 const COPIES_OF_KEY: usize = 12;
 
 #[derive(Deserialize)]
@@ -65,7 +65,7 @@ struct BatchAnswer {
     results: Vec<ResultBody>,
 }
 
-/// What a request for this key alone would be answered with.
+/// The response that a request for this key alone would get.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ResultBody {
@@ -74,7 +74,7 @@ struct ResultBody {
     value: Option<Base64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl_ms: Option<i64>,
-    /// Where the key is, of one that another member has.
+    /// The key's URL, if another member serves it.
     #[serde(skip_serializing_if = "Option::is_none")]
     location: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -103,10 +103,10 @@ impl ResultBody {
     }
 }
 
-/// What is to be done with a key.
+/// One operation of a batch.
 struct Operation {
     key: Bytes,
-    /// A command; a read without one.
+    /// The write command; `None` for a read.
     request: Option<Request>,
 }
 
@@ -122,7 +122,7 @@ pub async fn batch(
     let bounds = Bounds {
         limit: api.limits.request,
         name: "limits.maxRequestBytes",
-        // As it came, decoded, and in commands.
+        // Raw, decoded and in commands.
         copies: 3,
     };
     let admission = &api.admission;
@@ -132,7 +132,7 @@ pub async fn batch(
     let operations = api.operations(&bytes)?;
     drop(bytes);
     let keys: Vec<Bytes> = operations.iter().map(|one| one.key.clone()).collect();
-    // In base64 and with all around them they fit into what is admitted of answers.
+    // With base64 and JSON overhead, the values must fit the admission limit for responses.
     let most = api.limits.output.min(api.limits.request / 2);
     let of_keys = COPIES_OF_KEY * keys.iter().map(Bytes::len).sum::<usize>();
     let errand = move |desk: &mut Desk<'_>| {
@@ -146,18 +146,18 @@ pub async fn batch(
     });
     let results = results.collect();
     let json = serde_json::to_vec(&BatchAnswer { results });
-    let json = json.map_err(|_| internal("The answer cannot be written."))?;
+    let json = json.map_err(|_| internal("The response cannot be encoded."))?;
     let body = admission.answer(&held, room.around(json))?;
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }
 
-/// Where a key is found by itself.
+/// The path of a single key.
 fn path(key: &[u8]) -> Uri {
     let key = percent_encode(key, NON_ALPHANUMERIC);
     format!("{KEYS}{key}").parse().unwrap_or_default()
 }
 
-/// One after the other; values are read as long as they are no more than `most`, and there is room.
+/// Runs the operations in order. A read fails if the values exceed `max_bytes` in total, or if memory runs out.
 fn carry_out(
     desk: &mut Desk<'_>,
     operations: &[Operation],
@@ -170,7 +170,7 @@ fn carry_out(
             let value = found.value.ok_or_else(|| Stop::Refused(no_such_key()))?;
             let left = most.checked_sub(value.len());
             let answer =
-                "limits.maxOutputBytes, and half of limits.maxRequestBytes, of the whole answer";
+                "limits.maxOutputBytes, and half of limits.maxRequestBytes, of the whole response";
             most = left.ok_or_else(|| Stop::Refused(too_large("value", answer, most)))?;
             desk.widen(room, COPIES_OF_VALUE * value.len())?;
             return Ok(ResultBody {
@@ -188,13 +188,13 @@ fn carry_out(
 }
 
 impl Api {
-    /// Reads a batch; whatever is wrong is named by its place in the body.
+    /// Parses a batch. An error names the path of the invalid field.
     fn operations(&self, bytes: &[u8]) -> Result<Vec<Operation>, Refusal> {
         let miscounted = |length: usize| {
             let words = format!("There are {length}; there may be 1 to {MAX_OPERATIONS}.");
             bad_request("operations", words)
         };
-        // Each is two objects. They are counted first, since read they take several times their bytes.
+        // An operation is two JSON objects. Count before parsing, because parsed operations take several times their bytes.
         let length = bytes.iter().filter(|byte| **byte == b'{').count() / 2;
         if length > MAX_OPERATIONS {
             return Err(miscounted(length));

@@ -1,4 +1,4 @@
-//! Bodies of requests: keys go for one before it is read.
+//! Reads request bodies, reserving memory for them first.
 
 use ::http::{HeaderMap, Uri};
 use axum::body::{Body, HttpBody};
@@ -10,22 +10,22 @@ use super::refused::Refused;
 use super::{Api, PATIENCE};
 use crate::data::{Desk, Room};
 
-/// For so much nobody is asked: each connection has buffers of more.
+/// Smaller bodies need no reservation: each connection's buffers are larger anyway.
 const SMALL: usize = 4 << 10;
 
-/// What a body may take.
+/// The limits of a request body.
 #[derive(Clone, Copy)]
 pub struct Bounds {
-    /// Its bytes.
+    /// The maximum size in bytes.
     pub limit: usize,
-    /// What that is called in the resource.
+    /// The limit's field name in the resource.
     pub name: &'static str,
-    /// How often it is there at a time, until it is answered.
+    /// The number of simultaneous copies while the request is handled.
     pub copies: usize,
 }
 
 impl Api {
-    /// Reads a body, in time. The room is to be kept as long as its copies live.
+    /// Reads a body with a timeout. The caller must keep the reservation as long as the copies exist.
     pub(super) async fn read(
         &self,
         (uri, headers): (&Uri, &HeaderMap),

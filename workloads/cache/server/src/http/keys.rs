@@ -1,4 +1,4 @@
-//! One key: PUT, GET (HEAD), DELETE. Whoever misses one may take a lease on it, so that of many one fetches it.
+//! Single-key routes: PUT, GET, HEAD and DELETE. A read can take a lease, so that only one client fetches a missing value.
 
 use std::sync::Arc;
 
@@ -21,30 +21,30 @@ use super::refused::{Refused, Stop, checked, no_such_key};
 use super::{Api, millis};
 use crate::data::{Answer, Desk};
 
-/// What stands before a key in a path.
+/// The path prefix of keys.
 pub const KEYS: &str = "/cache/";
-/// How long a value lives on, in milliseconds; it is absent from one that lives until there is no room.
+/// The remaining TTL in milliseconds. Absent for a key without an expiry.
 const TTL: HeaderName = HeaderName::from_static("quorate-ttl-ms");
-/// The token of who is to fetch a value: it is given back with that.
+/// The lease token, which the client returns with the fetched value.
 const LEASE: HeaderName = HeaderName::from_static("quorate-lease");
-/// In how many milliseconds the one who fetches it has to be done.
+/// The remaining time of another client's lease, in milliseconds.
 const WAIT: HeaderName = HeaderName::from_static("quorate-lease-wait-ms");
 
 /// The parameters of a read that takes a lease.
 const LEASE_MS: &str = "leaseMs";
 const EARLY_MS: &str = "earlyMs";
 const COST_MS: &str = "costMs";
-/// Those of a write.
+/// The parameters of a write.
 const TTL_MS: &str = "ttlMs";
 const TOKEN: &str = "lease";
 
-/// The entity tag of a value: equal values have the same on every member.
+/// The entity tag of a value. It is the same on every member.
 pub fn tag(value: &[u8]) -> String {
     let hash = SipHasher13::new().hash(value);
     format!("\"{:016x}{:016x}\"", hash.h1, hash.h2)
 }
 
-/// A write of a value that lives for so long, or is what a lease was given for.
+/// Builds a SET, or a FILL if there is a lease token.
 pub fn write(key: &[u8], value: &[u8], ttl: Option<usize>, lease: Option<&[u8]>) -> Request {
     let mut request = match lease {
         Some(token) => Request::of([&b"FILL"[..], key, token, value]),
@@ -57,7 +57,7 @@ pub fn write(key: &[u8], value: &[u8], ttl: Option<usize>, lease: Option<&[u8]>)
     request
 }
 
-/// Stops where a write is forbidden by what is there.
+/// Checks `If-Match` and `If-None-Match` against the current value.
 fn judge(desk: &mut Desk<'_>, key: &[u8], conditions: &Conditions) -> Result<(), Stop> {
     if conditions.is_empty() {
         return Ok(());
@@ -85,7 +85,7 @@ pub async fn put(
     let bounds = Bounds {
         limit: api.limits.value,
         name: "limits.maxValueBytes",
-        // As it came, and in a command.
+        // Raw and in a command.
         copies: 2,
     };
     let admission = &api.admission;
@@ -132,17 +132,17 @@ pub async fn delete(
     }
 }
 
-/// What a read finds.
+/// The result of a read.
 #[derive(Debug, Default)]
 pub struct Found {
     pub value: Option<Bytes>,
     pub ttl: Option<i64>,
-    /// See the command LEASE.
+    /// The integer of the LEASE reply.
     turn: i64,
 }
 
 impl Found {
-    /// Reads a key, with a lease if that is asked for.
+    /// Reads a key, with `lease` if given.
     pub fn read(desk: &mut Desk<'_>, key: &[u8], lease: Option<&Request>) -> Result<Self, Stop> {
         let answer = match lease {
             Some(lease) => checked(desk.ask(lease))?,
@@ -153,7 +153,7 @@ impl Found {
                 Ok([value, Answer::Integer(turn)]) => (value, turn),
                 _ => {
                     return Err(Stop::Refused(internal(
-                        "A lease was answered in other words.",
+                        "LEASE returned an unexpected reply.",
                     )));
                 }
             },
@@ -177,14 +177,14 @@ impl Found {
     }
 }
 
-/// `LEASE`, if the parameters ask for one.
+/// Builds a LEASE command if the parameters request one.
 fn lease(key: &[u8], parameters: &Parameters) -> Result<Option<Request>, Refusal> {
     let Some(length) = millis(parameters, LEASE_MS)? else {
         let without = [EARLY_MS, COST_MS]
             .into_iter()
             .find(|name| parameters.word(name).is_some());
         return without.map_or(Ok(None), |name| {
-            Err(bad_request(name, "It is for a read with leaseMs."))
+            Err(bad_request(name, "It requires leaseMs."))
         });
     };
     let mut request = Request::of([&b"LEASE"[..], key, length.to_string().as_bytes()]);
@@ -197,7 +197,7 @@ fn lease(key: &[u8], parameters: &Parameters) -> Result<Option<Request>, Refusal
     Ok(Some(request))
 }
 
-/// `GET /cache/{key}?leaseMs=&earlyMs=&costMs=`; axum makes HEAD of it.
+/// `GET /cache/{key}?leaseMs=&earlyMs=&costMs=`. axum derives HEAD from it.
 pub async fn get(
     State(api): State<Arc<Api>>,
     uri: Uri,

@@ -1,4 +1,4 @@
-//! What there is to see: the keys that are asked for most, and who holds what. Nothing is changed here.
+//! Read-only routes: hot keys and the cluster map.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::Api;
 use super::refused::{Refused, checked};
 use crate::data::{Answer, Desk};
 
-/// As many as are told where nobody says how many.
+/// The default number of hot keys.
 const COUNT: usize = 16;
 
 #[derive(Serialize)]
@@ -54,7 +54,7 @@ impl HotKey {
     }
 }
 
-/// `GET /hot-keys?count=&requests=`: of this member, and only those that are asked for so often in a second.
+/// `GET /hot-keys?count=&requests=`: this member's hottest keys with at least `requests` per second.
 pub async fn hot_keys(
     State(api): State<Arc<Api>>,
     uri: Uri,
@@ -75,7 +75,7 @@ pub async fn hot_keys(
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cluster {
-    /// Rises with every change.
+    /// Increases with every change.
     version: u64,
     /// How many slots are still to move to another shard.
     misplaced_slots: usize,
@@ -85,7 +85,7 @@ pub struct Cluster {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ShardBody {
-    /// The first and the last of each range.
+    /// The first and last slot of each range.
     slots: Vec<[u16; 2]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     primary: Option<String>,
@@ -97,7 +97,7 @@ struct ShardBody {
 struct MemberBody {
     name: String,
     host: String,
-    /// Whether it could take over.
+    /// Whether it can be promoted.
     in_sync: bool,
 }
 
@@ -120,18 +120,18 @@ impl ShardBody {
     }
 }
 
-/// `GET /cluster`: as this member knows it.
+/// `GET /cluster`: the map as this member knows it.
 pub async fn cluster(
     State(api): State<Arc<Api>>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Json<Cluster>, Refused> {
     Parameters::of(&uri, &[])?;
-    // Whoever has not said the password is not told.
+    // PING enforces authentication.
     let errand = |desk: &mut Desk<'_>| checked(desk.say([b"PING"]));
     api.run(&uri, &headers, errand).await?;
     let Some(standing) = &api.standing else {
-        let detail = "This member is a cache by itself (spec.mode: Standalone).";
+        let detail = "This member is not part of a cluster (spec.mode: Standalone).";
         let status = StatusCode::NOT_FOUND;
         return Err(Refusal::new(status, "no-cluster", "No cluster", detail).into());
     };

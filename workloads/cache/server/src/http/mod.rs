@@ -1,4 +1,4 @@
-//! The keys over plain HTTP, for whoever has no client of Redis: each request does what commands do, on the data thread.
+//! The HTTP API, for clients without a Redis library. Each request runs commands as a job on the data thread.
 
 mod batch;
 mod body;
@@ -27,19 +27,19 @@ use self::refused::{Refused, Stop, checked, outcome_unknown};
 use crate::cluster::Standing;
 use crate::data::{Desk, Door, Limits};
 
-/// Requests that are under way at a time.
+/// The maximum number of requests in flight.
 const MAX_PENDING: usize = 4096;
-/// A body that takes longer is given up, and so is an answer that nobody acknowledges.
+/// The timeout for reading a body, and for a job's acknowledgement.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// What the handlers share.
 pub struct Api {
     door: Door,
-    /// What is known of the cluster, of one in it.
+    /// Set in cluster mode.
     standing: Option<watch::Receiver<Standing>>,
     limits: Limits,
     admission: Admission,
-    /// Where clients find this API on other members: all are configured alike.
+    /// The scheme and port for redirects. All members have the same.
     scheme: &'static str,
     port: u16,
 }
@@ -82,7 +82,7 @@ impl Api {
             .with_state(Arc::new(self))
     }
 
-    /// Runs an errand on the data thread, for who said the password if there is one.
+    /// Runs a job on the data thread, after authenticating with the request's credentials.
     async fn run<T: Send + 'static>(
         &self,
         uri: &Uri,
@@ -102,7 +102,7 @@ impl Api {
     }
 }
 
-/// The user and the password of a request that has them.
+/// The user and password of a Basic `Authorization` header.
 fn credentials(headers: &HeaderMap) -> Result<Option<(Bytes, Bytes)>, Refusal> {
     let Some(header) = headers.get(AUTHORIZATION) else {
         return Ok(None);
@@ -124,7 +124,7 @@ fn credentials(headers: &HeaderMap) -> Result<Option<(Bytes, Bytes)>, Refusal> {
     Ok(Some((user, password)))
 }
 
-/// A parameter in milliseconds, one at least.
+/// Parses a positive number of milliseconds.
 fn millis(parameters: &Parameters, name: &str) -> Result<Option<usize>, Refusal> {
     match parameters.number(name)? {
         Some(0) => Err(bad_request(name, "It must be at least 1.")),

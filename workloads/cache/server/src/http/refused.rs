@@ -1,4 +1,4 @@
-//! What is refused, as HTTP says it: the errors of commands, conditions that do not hold, and where to ask instead.
+//! Maps command errors, failed preconditions and redirects to HTTP responses.
 
 use ::http::header::{LOCATION, WWW_AUTHENTICATE};
 use ::http::{HeaderName, StatusCode, Uri};
@@ -8,15 +8,15 @@ use quorate_node::http::problem::Refusal;
 use super::Api;
 use crate::data::{Answer, NoRoom};
 
-/// Slots change hands, and primaries their office, within this.
+/// A migration commit or planned failover usually finishes within this time.
 const SOON: std::time::Duration = std::time::Duration::from_secs(1);
 
-/// Why an errand ended early.
+/// Why a job ended early.
 #[derive(Debug)]
 pub enum Stop {
-    /// A command's error, in Redis' words.
+    /// A Redis error reply.
     Error(String),
-    /// This header does not hold.
+    /// The precondition in this header failed.
     Failed(HeaderName),
     /// Anything else.
     Refused(Refusal),
@@ -28,7 +28,7 @@ impl From<NoRoom> for Stop {
     }
 }
 
-/// An answer that is not an error.
+/// Turns an error reply into an `Err`.
 pub fn checked(answer: Answer) -> Result<Answer, Stop> {
     match answer {
         Answer::Error(words) => Err(Stop::Error(words)),
@@ -36,13 +36,13 @@ pub fn checked(answer: Answer) -> Result<Answer, Stop> {
             StatusCode::PAYLOAD_TOO_LARGE,
             "answer-too-large",
             "Answer too large",
-            "The value is larger than limits.maxOutputBytes lets anybody take.",
+            "The value exceeds limits.maxOutputBytes.",
         ))),
         answer => Ok(answer),
     }
 }
 
-/// A refusal, and a header of its own.
+/// An error response with an optional extra header.
 #[derive(Debug)]
 pub struct Refused {
     pub refusal: Refusal,
@@ -71,21 +71,21 @@ pub fn no_such_key() -> Refusal {
     Refusal::new(StatusCode::NOT_FOUND, "no-such-key", "No such key", detail)
 }
 
-/// 504: a write may have been made.
+/// 504: the write may or may not have been applied.
 pub fn outcome_unknown() -> Refused {
-    let detail = "Nobody acknowledged it in time: a write may have been made, or be lost. Read the key to find out.";
+    let detail = "The request was not acknowledged in time: a write may or may not have been applied. Read the key to find out.";
     let status = StatusCode::GATEWAY_TIMEOUT;
     Refusal::new(status, "outcome-unknown", "Outcome unknown", detail).into()
 }
 
 impl Api {
-    /// As it is told to a client that asked for this.
+    /// Converts a job error to the response for this URI.
     pub(super) fn refused(&self, stop: Stop, uri: &Uri) -> Refused {
         match stop {
             Stop::Refused(refusal) => refusal.into(),
             Stop::Failed(header) => {
                 let detail = format!(
-                    "{header} does not hold. Nothing was changed. Read it again and decide anew."
+                    "{header} does not hold. Nothing was changed. Read the key again before retrying."
                 );
                 let status = StatusCode::PRECONDITION_FAILED;
                 let refusal = Refusal::new(status, "condition-failed", "Condition failed", detail);
@@ -117,7 +117,7 @@ impl Api {
         }
     }
 
-    /// `rest` is a slot and the address of the member that speaks Redis' protocol there.
+    /// Builds a redirect. `rest` is the slot and the RESP address from a MOVED error.
     fn moved(&self, rest: &str, uri: &Uri) -> Refused {
         let address = rest.split_once(' ').map_or("", |(_, address)| address);
         let host = address.rsplit_once(':').map_or("", |(host, _)| host);
@@ -128,7 +128,7 @@ impl Api {
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let there = format!("{}://{host}:{}{path}", self.scheme, self.port);
         let detail =
-            format!("The key is another member's: {there} (`curl --location` goes there).");
+            format!("Another member serves this key: {there} (`curl --location` follows it).");
         let status = StatusCode::TEMPORARY_REDIRECT;
         Refused {
             refusal: Refusal::new(status, "moved", "Moved", detail),

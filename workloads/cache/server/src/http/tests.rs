@@ -1,4 +1,4 @@
-//! The API in front of a data thread.
+//! Tests of the HTTP API against a real data thread.
 
 use axum::body::Body;
 use axum::response::Response;

@@ -1,3 +1,5 @@
+//! Tests of the map commands and their fencing.
+
 use super::*;
 use crate::cluster::wire::{decode, encode};
 

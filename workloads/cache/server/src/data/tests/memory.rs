@@ -1,4 +1,4 @@
-//! Connections have a quarter of the memory: 16 MiB here.
+//! Tests of the connections' memory share: a quarter of the budget, 16 MiB here.
 
 use super::*;
 

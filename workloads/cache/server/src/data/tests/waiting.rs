@@ -1,4 +1,4 @@
-//! WAIT, by one member alone, and by two of which the test says who is what.
+//! Tests of WAIT on a standalone member, and on two members whose roles the test assigns.
 
 use std::net::IpAddr;
 
@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use super::*;
 use crate::cluster::{Clock, Standing};
 
-/// A member's name is its address: that needs no name server.
+/// Members are named by their addresses, so no DNS is needed.
 const NAMES: [&str; 2] = ["127.0.0.1", "127.0.0.2"];
 const INCARNATION: u64 = 1;
 
@@ -24,7 +24,7 @@ fn id(name: &str) -> Id {
     }
 }
 
-/// A place among members that all have this port, what it is told, and its clock.
+/// A member's cluster context, a sender of controller messages to it, and its clock. All members use the same port.
 fn place(name: &str, listener: TcpListener) -> (Place, mpsc::Sender<(Name, Message)>, Clock) {
     let (tell, tells) = mpsc::channel(8);
     let clock = Clock::new();
@@ -83,7 +83,7 @@ fn map() -> Map {
     }
 }
 
-/// A short reply, which comes in one piece.
+/// Sends a request and reads a reply that is short enough for one read.
 fn said(mut client: &TcpStream, request: &[u8]) -> String {
     client.write_all(request).unwrap();
     let mut bytes = [0; 1024];
@@ -141,7 +141,7 @@ fn nobody_else_waits() {
     let member = Member::start(LIMITS);
     let (client, other) = (member.client(), member.client());
     ask(&client, b"WAIT 0 0\r\nCLIENT ID\r\n", ":0\r\n:1\r\n");
-    // What was answered before is there, and what comes behind it has its turn.
+    // Earlier replies are sent, and later requests are held back.
     ask(
         &client,
         b"SET a 1\r\nWAIT 1 0\r\nINCR a\r\nWAIT 1 0\r\n",
@@ -164,11 +164,11 @@ fn nobody_else_waits() {
         b"CLIENT UNBLOCK 1 NOW\r\n",
         "-ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR\r\n",
     );
-    // Who goes while it waits is not waited for.
+    // A client that disconnects during WAIT is removed.
     (&client).write_all(b"WAIT 1 0\r\n").unwrap();
     drop(client);
     while said(&other, b"CLIENT LIST ID 1\r\n") != "$0\r\n\r\n" {}
-    // Nor does the end wait.
+    // WAIT does not delay shutdown.
     ask(&other, b"SET a 1\r\nWAIT 1 0\r\n", "+OK\r\n");
     member.stop();
     assert_eq!(rest(&other), b":0\r\n");
