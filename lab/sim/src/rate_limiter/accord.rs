@@ -1,4 +1,4 @@
-//! Requests that counters of several owners hold for: who is asked for what, and when.
+//! Simulates the coordinator of requests whose counters have several owners (two-phase reservation).
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ use super::oracle::Carried;
 use super::world::{Event, Frame, World};
 use crate::queue::Time;
 
-/// Such a request on its way.
+/// A two-phase request in progress.
 #[derive(Clone, Debug)]
 pub struct Joint {
     accord: Accord,
     claims: Vec<Claim>,
-    /// When its owners were asked first for what they are asked now.
+    /// When the current round started.
     begun: Time,
-    /// So many have not answered.
+    /// Claim groups that have no result yet.
     awaited: usize,
 }
 
-/// Some claims of it, of which one member is asked.
+/// The claims of a request that go to one owner.
 #[derive(Clone, Debug)]
 pub struct Part {
     request: u64,
@@ -43,7 +43,7 @@ impl World {
         }
     }
 
-    /// Asks whoever decides on what is open.
+    /// Sends the pending claims to their owners.
     pub(super) fn ask_together(&mut self, at: usize, request: u64) {
         let Some(process) = self.places[at].process.as_mut() else {
             return;
@@ -87,7 +87,7 @@ impl World {
         }
     }
 
-    /// What a member said of its part; nothing, where its counters are changing hands.
+    /// Handles an owner's results. `None` means that its counters are being handed over.
     pub(super) fn found(&mut self, at: usize, part: Part, found: Option<Vec<Finding>>) {
         let (now, life, request) = (self.now(), self.places[at].life, part.request);
         let Some(process) = self.places[at].process.as_mut() else {
@@ -111,7 +111,7 @@ impl World {
             return self.end_together(at, request, &decision);
         }
         if joint.accord.purpose() == purpose {
-            self.counters.add("asked again while counters change hands");
+            self.counters.add("retried during a handover");
             let event = Event::Together { at, life, request };
             return self.queue.after(AGAIN, event);
         }
@@ -119,7 +119,7 @@ impl World {
         self.ask_together(at, request);
     }
 
-    /// Whoever should decide on it cannot be asked.
+    /// Decides a group by local fallback, because its owner is unreachable.
     pub(super) fn part_alone(&mut self, at: usize, part: Part) {
         let process = self.places[at].process.as_ref();
         let Some(joint) = process.and_then(|process| process.joint.get(&part.request)) else {
@@ -137,7 +137,7 @@ impl World {
             return;
         };
         self.counters.add(match decision.is_allowed {
-            true => "let through by several owners",
+            true => "allowed by several owners",
             false => "refused by one of several owners",
         });
         self.oracle.ended(request, &joint.claims, decision);
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    /// What a member set aside for a request is free again.
+    /// Releases a request's reservations at one member.
     pub(super) fn release(&mut self, at: usize, request: u64) {
         let time = self.places[at].time(self.now());
         if let Some(process) = self.places[at].process.as_mut() {

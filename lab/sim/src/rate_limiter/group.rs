@@ -1,4 +1,4 @@
-//! The ring: a value that everybody sees alike. Who can reach most of the members reads it, and changes it.
+//! Models the Raft group as one linearizable ring. A member can read and change it while it reaches a majority.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use quorate_rate_limiter_core::ring::{Command, Id, Ring};
 use super::world::{Event, World};
 use crate::queue::{Time, ms};
 
-/// How often a member reads the ring; and after a read that failed, or a change that it proposed.
+/// The delay before the next ring read: normally, after a failed read, and after a proposal.
 const RENEW: Time = ms(300);
 const RETRY: Time = ms(50);
 const AT_ONCE: Time = ms(5);
-/// How often it is looked who is away.
+/// How often missing members are checked for eviction.
 const LOOK: Time = ms(50);
 
 impl World {
-    /// Whether it reaches most of the members, itself among them.
+    /// Whether the member reaches a majority, counting itself.
     fn reaches_most(&self, at: usize) -> bool {
         let is_there = |other: &usize| {
             self.places[*other].process.is_some()
@@ -43,11 +43,11 @@ impl World {
         }
     }
 
-    /// The group has confirmed who leads, and shows what it has.
+    /// The read's linearization point: captures the ring and schedules the response.
     pub(super) fn shown(&mut self, at: usize, life: u64, asked: Duration) {
         let (delay, ring) = (self.delay(), self.ring.clone());
         self.counters
-            .add_if("reads of the ring that came late", delay > ms(10));
+            .add_if("slow ring reads", delay > ms(10));
         self.queue.after(
             delay,
             Event::Ring {
@@ -75,7 +75,7 @@ impl World {
             if is_last {
                 self.oracle.losses.may_be();
             }
-            self.counters.add("processes that ended as they should");
+            self.counters.add("graceful shutdowns");
             return self.restart(at);
         }
         let command = match process.leaves {
@@ -89,7 +89,7 @@ impl World {
                 })
             }
         };
-        // Sometimes others tell it that there is something new.
+        // In production a peer's message can trigger an early read.
         let rest = match self.rng.bool() {
             _ if command.is_some() => AT_ONCE,
             true => self.rng.u64(AT_ONCE..RENEW),
@@ -102,7 +102,7 @@ impl World {
         self.queue.after(rest, Event::Read { at, life });
     }
 
-    /// A member is shown a ring, by the group where it asked for it then.
+    /// Applies a ring that a member read from the group at `read_started`, or received from a peer (`None`).
     pub(super) fn see(&mut self, at: usize, ring: &Ring, asked: Option<Duration>) {
         let (now, clock) = (self.now(), self.places[at].clock(self.now()));
         let (place, version) = (&mut self.places[at], ring.version);
@@ -114,7 +114,7 @@ impl World {
         }
         self.oracle.meets(process.id(), ring, now);
         self.counters
-            .add_if("rings that another member showed", asked.is_none());
+            .add_if("rings received from a peer", asked.is_none());
         if process.learn(ring.clone(), asked, clock) {
             self.trace.event(now, &[1, at as u64, version], || {
                 let names: Vec<_> = ring.members.keys().collect();
@@ -129,19 +129,19 @@ impl World {
     pub(super) fn change(&mut self, command: Command) {
         let (now, words) = (self.now(), format!("{command:?}"));
         if self.ring.apply(command) {
-            self.counters.add("changes of the ring");
+            self.counters.add("ring changes");
             self.oracle.losses.changed(&self.ring, now);
             self.trace
                 .event(now, &[2, self.ring.version], || format!("ring: {words}"));
         }
     }
 
-    /// Whoever leads the group takes those out of the ring who are away for long.
+    /// The leader evicts members that have been missing for too long.
     pub(super) fn look(&mut self) {
         let (now, places) = (self.now(), 0..self.places.len());
         let is_there = |at: usize| self.places[at].process.is_some() && self.reaches_most(at);
         let there: Vec<bool> = places.map(is_there).collect();
-        // Without a majority nobody leads.
+        // Without a majority there is no leader.
         let has_leader = there.contains(&true);
         for (at, is_there) in there.into_iter().enumerate() {
             self.away[at] = match is_there || !has_leader {
@@ -150,7 +150,7 @@ impl World {
             };
             let is_late = self.away[at].is_some_and(|since| since + self.swarm.away <= now);
             if is_late && let Some(id) = self.ring.id(&self.places[at].name) {
-                self.counters.add("gone from the ring");
+                self.counters.add("missing members evicted");
                 self.oracle.losses.may_be();
                 self.change(Command::Leave(id));
             }
@@ -158,7 +158,7 @@ impl World {
         self.queue.after(LOOK, Event::Look);
     }
 
-    /// The process of a place, if it takes part.
+    /// The node's process, if it is in the ring.
     pub(super) fn seated(&self, at: usize) -> Option<Id> {
         let id = self.places[at].process.as_ref()?.id();
         self.ring.has(id).then(|| id.clone())

@@ -1,4 +1,4 @@
-//! What owners set aside for requests that others decide on as well, and which of these were counted.
+//! Checks two-phase reservations: owners honour them, and every allowed request is committed on all its counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,37 +6,37 @@ use quorate_rate_limiter_core::{Claim, Decision, Finding, HOLD, Purpose, Source}
 
 use crate::queue::Time;
 
-/// Clocks of members run apart by less.
+/// An upper bound on clock drift between members.
 const DRIFT_PERCENT: u64 = 5;
 
-/// What one process has set aside for one request.
+/// One process's reservation for one request.
 #[derive(Debug)]
 struct Hold {
     since: Time,
     /// By counter.
     counts: BTreeMap<u128, u32>,
-    /// These have changed hands since: the process may refuse what it had set aside.
+    /// Counters that have changed owner since. The process may refuse to commit these.
     doubtful: BTreeSet<u128>,
 }
 
-/// See the module.
+/// The oracle's record of reservations and commits.
 #[derive(Debug, Default)]
 pub struct Held {
     /// By process and request.
     holds: BTreeMap<(u64, u64), Hold>,
-    /// Requests, and the counters that took them.
+    /// Pairs of request and counter key that were committed.
     taken: BTreeSet<(u64, u128)>,
 }
 
 impl Held {
-    /// So many of a counter are set aside at most.
+    /// An upper bound on the hits that a process has reserved on a counter.
     pub fn of(&self, process: u64, key: u128, now: Time) -> u32 {
         let own = self.holds.range((process, 0)..=(process, u64::MAX));
         let late = own.filter(|(_, it)| it.since + HOLD * (100 + DRIFT_PERCENT) / 100 > now);
         late.filter_map(|(_, it)| it.counts.get(&key)).sum()
     }
 
-    /// An owner decided on its part of a request.
+    /// Records an owner's decision on its part of a request.
     pub fn decided(
         &mut self,
         process: u64,
@@ -76,33 +76,33 @@ impl Held {
         let was_held = hold.counts.remove(&claim.key).is_some();
         assert!(
             finding.fits || !was_held || !is_sure,
-            "atomic: an owner refuses what it had set aside"
+            "atomic: an owner refused to commit its own reservation"
         );
     }
 
-    /// These counters have it, or the shares of whoever decides alone.
+    /// Records that these counters, or their local fallback shares, consumed the request.
     pub fn counted(&mut self, request: u64, claims: &[Claim]) {
         let keys = claims.iter().map(|claim| (request, claim.key));
         self.taken.extend(keys);
     }
 
-    /// A request has its answer: what goes on is counted everywhere.
+    /// Checks that a finished request, if allowed, was counted on all its counters.
     pub fn ended(&mut self, request: u64, claims: &[Claim], decision: &Decision) {
         for claim in claims {
             let is_counted = self.taken.remove(&(request, claim.key));
             assert!(
                 is_counted || !decision.is_allowed,
-                "bound: a request goes on that a counter of it does not know"
+                "bound: an allowed request was not counted on one of its counters"
             );
         }
     }
 
-    /// It is free again.
+    /// Records that a reservation was released.
     pub fn released(&mut self, process: u64, request: u64) {
         self.holds.remove(&(process, request));
     }
 
-    /// These counters went to another process, or came from one.
+    /// Records that these counters were handed to or from a process.
     pub fn moved(&mut self, process: u64, keys: &BTreeSet<u128>) {
         let own = self.holds.range_mut((process, 0)..=(process, u64::MAX));
         own.for_each(|(_, it)| it.doubtful.extend(keys));

@@ -1,5 +1,5 @@
-//! What the owners of a counter let through together, one after the other: the limit holds whoever of them is lost. And nobody
-//! doubts his counters where nothing can be.
+//! Checks the limit across all successive owners of a counter, including crashed ones. Also checks that no counter is in doubt
+//! unless usage can have been lost.
 
 use std::collections::BTreeMap;
 
@@ -8,43 +8,43 @@ use quorate_rate_limiter_core::{Claim, Finding, OnPartition, Source};
 
 use crate::queue::{Time, ms};
 
-/// So long after a change all have read it, and handed over.
+/// Time after a ring change by which all members have read it and handed over.
 const SETTLES: Time = ms(650);
 
-/// See the module.
+/// The oracle's record of usage across owners.
 #[derive(Debug, Default)]
 pub struct Losses {
-    /// By counter: when how many went on.
+    /// The time and cost of each allowed request, by counter.
     taken: BTreeMap<u128, Vec<(Time, u32)>>,
-    /// Whether anything has happened by which counters may be lost.
+    /// Whether any fault has occurred that can lose usage.
     may_be: bool,
     changed_at: Time,
 }
 
 impl Losses {
-    /// It has.
+    /// Records such a fault.
     pub fn may_be(&mut self) {
         self.may_be = true;
     }
 
-    /// What is on its way when the ring changes again may be left behind.
+    /// Records a ring change. Counters that are still in flight from the previous change may be lost.
     pub fn changed(&mut self, ring: &Ring, now: Time) {
         self.may_be |= !ring.is_first() && now < self.changed_at + SETTLES;
         self.changed_at = now;
     }
 
-    /// Whatever was said of a claim.
+    /// Checks that a result is in doubt only if a loss is possible.
     pub fn judge_doubt(&self, finding: &Finding) {
         assert!(
             self.may_be || !matches!(finding.source, Source::Doubt(_)),
-            "doubt: nothing was lost"
+            "doubt: a counter is in doubt although nothing can have been lost"
         );
     }
 
-    /// A request goes on by the word of an owner, in a window of this length. With it he knows of so many, and is one of so many
-    /// members; none, where he lent it.
+    /// Records an allowed request and checks the limit over `length`. `owner` is the usage that the owner knows of, including this
+    /// request, and the member count. It is `None` for a request decided from a lease.
     pub fn taken(&mut self, claim: &Claim, owner: Option<(u32, u32)>, length: Time, now: Time) {
-        // Of these the last seconds are lost, and nobody refuses for a day.
+        // Replicated counters may lose their last seconds, and are never in doubt.
         if outlives_its_owner(claim.key) {
             return;
         }
@@ -56,13 +56,13 @@ impl Losses {
         let is_excused = match claim.on_partition {
             OnPartition::Deny => false,
             OnPartition::Allow => true,
-            // The next owner's share may have come before what the last one lent.
+            // The new owner may have used its share before the old owner's lease was spent.
             OnPartition::Local => owner
                 .is_none_or(|(known, members)| known + limit / members * (members - 1) <= limit),
         };
         assert!(
             count <= limit || is_excused,
-            "bound: all owners together let {count} of {limit} through in a window"
+            "bound: all owners together allowed {count} of {limit} in a window"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! How a member decides and what it tells others: what the shell does with the parts of the core, without its sockets.
+//! Simulates a member's request handling and peer messages. It drives the core as the server does, without sockets.
 
 use std::time::Duration;
 
@@ -14,16 +14,16 @@ use super::process::{Place, Request};
 use super::world::{Event, Frame, World};
 use crate::queue::{Time, ms};
 
-/// How long a member waits for another, and how long for counters that change hands.
+/// How long a member waits for a peer's response, or for a handover.
 pub(super) const PATIENCE: Time = ms(100);
 pub(super) const AGAIN: Time = ms(5);
-/// How often members tell each other what they let through.
+/// How often members gossip and return expired leases.
 const TICK: Time = ms(100);
-/// How often an owner tells who has his counters next of those that count for long.
+/// How often long-window counters are replicated.
 const COPY: Time = ms(1000);
 
 impl World {
-    /// A member is asked.
+    /// Handles a client request at a member.
     pub(super) fn ask(&mut self, at: usize, life: u64, request: Request) {
         let time = self.places[at].time(self.now());
         let Some(process) = self.places[at].process.as_mut() else {
@@ -60,7 +60,7 @@ impl World {
             for claim in claims {
                 let number = process.borrowed.get(&claim.key).copied();
                 let number = number.unwrap_or_default();
-                self.counters.add("let through by a loan");
+                self.counters.add("allowed from a lease");
                 self.oracle.spent(number, claim, self.queue.now());
             }
             return;
@@ -78,7 +78,7 @@ impl World {
         self.send(at, &owner, Frame::Said(question.encode(), Carried::new()));
     }
 
-    /// Of a question: its answer is not awaited for ever.
+    /// Allocates a number for a forwarded request, and schedules its timeout.
     pub(super) fn number(&mut self, at: usize) -> u64 {
         self.numbers += 1;
         let (life, number) = (self.places[at].life, self.numbers);
@@ -91,11 +91,11 @@ impl World {
             self.decide_alone(at, &request.claims, Purpose::Decide);
             return;
         }
-        self.counters.add("asked again while counters change hands");
+        self.counters.add("retried during a handover");
         self.queue.after(AGAIN, Event::Ask { at, life, request });
     }
 
-    /// The other has not answered.
+    /// A forwarded request timed out.
     pub(super) fn is_late(&mut self, at: usize, number: u64) {
         let Some(process) = self.places[at].process.as_mut() else {
             return;
@@ -107,7 +107,7 @@ impl World {
         }
     }
 
-    /// With a version where another member asks, who goes by that one.
+    /// Decides as the owner. `asked_by` is the ring version of a forwarded request.
     pub(super) fn decide_as_owner(
         &mut self,
         at: usize,
@@ -125,12 +125,12 @@ impl World {
         let is_taken_rightly = asked_by.is_none_or(|version| seat.goes_by(version));
         if !is_taken_rightly || !claims.iter().all(|claim| seat.decides(claim.root, clock)) {
             self.counters
-                .add_if("asked by another ring", !is_taken_rightly);
+                .add_if("requests with another ring version", !is_taken_rightly);
             return Err(Ring::clone(&ring));
         }
         assert!(
             asked_by.is_none_or(|version| version == ring.version),
-            "epochs: {} goes by ring {}, and decides for who goes by {asked_by:?}",
+            "epochs: {} is at ring {}, but served a request for ring {asked_by:?}",
             seat.id().name,
             ring.version
         );
@@ -150,7 +150,7 @@ impl World {
         Ok(decision.findings)
     }
 
-    /// No two may decide on the counters of a root, whether or not they are asked.
+    /// Checks that at most one member may decide on a shard key, whether or not requests arrive.
     pub(super) fn judge_owners(&self, root: u64) {
         let decides = |place: &&Place| {
             let process = place.process.as_ref();
@@ -160,7 +160,7 @@ impl World {
         let owners: Vec<_> = owners.collect();
         assert!(
             owners.len() < 2,
-            "one owner: {owners:?} decide on one counter"
+            "one owner: {owners:?} own the same counter"
         );
     }
 
@@ -190,15 +190,15 @@ impl World {
                 continue;
             }
             self.counters.add(match has_heard {
-                true => "let through by hearsay",
-                false => "let through by a share",
+                true => "allowed by gossip",
+                false => "allowed by local fallback",
             });
             let id = process.seat.id();
             let ring = Some(&ring).filter(|_| self.swarm.has_room());
             self.oracle
                 .heard(id, ring, (claim, has_heard, members), now);
             self.trace
-                .event(now, &[4, at as u64], || format!("{} lets through", id.name));
+                .event(now, &[4, at as u64], || format!("{} allows a request by gossip", id.name));
         }
     }
 
@@ -224,17 +224,17 @@ impl World {
         self.alone_at = now;
         self.trace
             .event(now, &[5, at as u64, is_allowed.into()], || {
-                format!("{} decides alone: {is_allowed}", self.places[at].name)
+                format!("{} decides by local fallback: {is_allowed}", self.places[at].name)
             });
         let id = self.places[at].process.as_ref().map(|it| it.id().clone());
         if let Some(id) = id.filter(|_| is_allowed && purpose.counts()) {
-            self.counters.add("let through by a share");
+            self.counters.add("allowed by local fallback");
             self.oracle.shared(&id, members, (purpose, claims), now);
         }
         found
     }
 
-    /// Gives away what is another's now, and then says so.
+    /// Hands over the counters that moved, then acknowledges the new ring.
     pub(super) fn hand_over(&mut self, at: usize) {
         let clock = self.places[at].clock(self.now());
         let time = self.places[at].time(self.now());
@@ -271,7 +271,7 @@ impl World {
         }
     }
 
-    /// What counts for long is told to who has it next.
+    /// Replicates long-window counters to their successors.
     pub(super) fn copy(&mut self, at: usize, life: u64) {
         let time = self.places[at].time(self.now());
         self.queue.after(COPY, Event::Copy { at, life });
@@ -288,19 +288,19 @@ impl World {
         let pieces = process.counters.tell(0..usize::MAX, heir, is_again, time);
         let mut carried = self.oracle.tells(&id, &ring, is_again);
         for (heir, piece) in pieces {
-            self.counters.add("counters told to who has them next");
+            self.counters.add("counters replicated");
             let carried = carried.remove(&heir).unwrap_or_default();
             let moved = Notice::Moved(piece).encode();
             self.send(at, &heir, Frame::Said(moved, carried));
         }
         assert!(
             carried.is_empty(),
-            "copies: {} does not tell {carried:?}",
+            "replication: {} did not send {carried:?}",
             id.name
         );
     }
 
-    /// Now and then: loans that are over, and what was let through.
+    /// Periodic work: returns expired leases and gossips.
     pub(super) fn tick(&mut self, at: usize, life: u64) {
         let time = self.places[at].time(self.now());
         let Some(process) = self.places[at].process.as_mut() else {
@@ -316,7 +316,7 @@ impl World {
         self.queue.after(TICK, Event::Tick { at, life });
     }
 
-    /// What comes from another member.
+    /// Handles a frame from another member.
     pub(super) fn hear(&mut self, at: usize, from: usize, frame: Frame) {
         let (now, clock) = (self.now(), self.places[at].clock(self.now()));
         let time = self.places[at].time(now);
@@ -356,7 +356,7 @@ impl World {
                 }
                 let members = process.members;
                 if let Some(lent) = process.counters.lend(number, &wanted, members, time) {
-                    self.counters.add("loans");
+                    self.counters.add("leases granted");
                     let key = wanted.key;
                     self.oracle.lent(process.seat.id(), number, &wanted);
                     self.tell(at, &from, &Notice::Lent { number, key, lent });
@@ -373,7 +373,7 @@ impl World {
             Message::Notice(Notice::Moved(piece)) => {
                 let is_full = process.counters.len() == self.swarm.most;
                 self.counters
-                    .add_if("handed over to who has no room", is_full);
+                    .add_if("handed over to a full table", is_full);
                 let taken = process.counters.take_over(&piece, time);
                 assert!(taken.is_ok(), "codec: {taken:?}");
             }
@@ -387,7 +387,7 @@ impl World {
         }
     }
 
-    /// Who goes by the older ring is shown the other one.
+    /// The member with the older ring gets the newer one.
     fn compare(&mut self, at: usize, with: usize, other: &Ring) {
         let process = self.places[at].process.as_ref();
         let own = process.and_then(|process| process.seat.ring().cloned());

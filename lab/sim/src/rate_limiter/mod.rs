@@ -1,19 +1,19 @@
-//! Members that keep limits together, in one thread: the counters, seats, loans and gossip that ship
-//! (`quorate_rate_limiter_core`), with faults from a seed. The raft group below them is a model: a ring that is linearizable,
-//! which a member reads late or not at all, and from which it may be thrown out though it lives.
+//! Deterministic simulation of a RateLimiter cluster. It runs the production counters, ownership leases, quota leases and gossip
+//! (`quorate_rate_limiter_core`) in one thread, with faults drawn from a seed. The Raft group is modelled as a linearizable
+//! ring: reads may be slow or fail, and live members may be evicted.
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `swarm` | which faults this seed has, and which rules |
-//! | `process` | what a member is made of |
-//! | `world` | the event loop, clients, and what is under way |
-//! | `member` | how a member decides, and what it tells others |
-//! | `accord` | requests that counters of several owners hold for |
-//! | `group` | the ring: who reads it, and who changes it |
-//! | `nemesis` | who breaks things, and the end of that |
-//! | `oracle` | what must be true: who knows of which requests, and lets no more through |
-//! | `held` | the same of what is set aside |
-//! | `losses` | and of what all owners let through together, whoever of them is lost |
+//! | `swarm` | the faults and rules of a seed |
+//! | `process` | a member's state and clock |
+//! | `world` | the event loop, clients and network |
+//! | `member` | request handling and peer messages |
+//! | `two_phase` | requests whose counters have several owners |
+//! | `group` | the model of the Raft group |
+//! | `nemesis` | fault injection, healing and the liveness check |
+//! | `oracle` | checks each process's decisions against the usage it knows of |
+//! | `reservations` | checks two-phase reservations |
+//! | `losses` | checks the limit across successive owners |
 
 mod accord;
 mod group;
@@ -29,6 +29,6 @@ mod swarm;
 mod tests;
 mod world;
 
-/// See [`crate::Simulation`].
+/// The RateLimiter [`crate::Simulation`].
 #[derive(Debug)]
 pub struct Limits;

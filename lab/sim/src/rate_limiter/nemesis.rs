@@ -1,4 +1,4 @@
-//! Who breaks things, as far as the swarm allows; and the end of that, when everybody must decide together again.
+//! Injects the faults that the swarm enables, then heals them and checks that the cluster recovers.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +7,9 @@ use quorate_rate_limiter_core::ring::Command;
 use super::world::{Event, World};
 use crate::queue::{Time, ms};
 
-/// How long it may take until all decide together, once nothing fails any more.
+/// How long recovery may take after the last fault.
 const PATIENCE: Time = ms(15_000);
-/// So long nobody has decided without the others then.
+/// The cluster has recovered once no member has used local fallback for this long.
 const AT_REST: Time = ms(1000);
 
 impl World {
@@ -45,7 +45,7 @@ impl World {
                 self.counters.add("processes stopped for a while");
                 self.oracle.losses.may_be();
                 let until = self.now() + ms(self.rng.u64(20..3000));
-                // What waits for the end of a pause would be overtaken if that were another one.
+                // Extending a pause would reorder the events that wait for its end.
                 if self.places[at].paused_until <= self.now() {
                     self.places[at].paused_until = until;
                 }
@@ -57,7 +57,7 @@ impl World {
             }
             6 if self.swarm.injustice => {
                 if let Some(id) = self.seated(at) {
-                    self.counters.add("thrown out of the ring alive");
+                    self.counters.add("healthy members evicted");
                     self.oracle.losses.may_be();
                     self.change(Command::Leave(id));
                 }
@@ -89,7 +89,7 @@ impl World {
         self.queue.after(ms(100), Event::Check);
     }
 
-    /// Whether all take part, and nobody decides alone any more.
+    /// Ends the run once all members are settled and none uses local fallback. Panics after `RECOVERY_TIMEOUT`.
     pub(super) fn check(&mut self) {
         let now = self.now();
         let is_settled = |at: usize| {
@@ -105,7 +105,7 @@ impl World {
         let late = self.healed_at.is_some_and(|since| since + PATIENCE < now);
         assert!(
             !late,
-            "liveness: member {waiting:?} takes no part, and somebody decided alone {} ms ago",
+            "liveness: member {waiting:?} has not settled, and the last local fallback was {} ms ago",
             (now - self.alone_at) / 1000
         );
         self.queue.after(ms(100), Event::Check);

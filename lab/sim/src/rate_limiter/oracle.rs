@@ -1,5 +1,5 @@
-//! What must be true. The oracle follows who knows of which requests: what a process counted itself, and what others handed
-//! over to it. Of all that it knows no more may go on than the limit; of what died with somebody `losses` knows.
+//! The safety oracle. It tracks the usage that each process knows of, counted itself or handed over, and checks that this never
+//! exceeds the limit. Usage that is lost in a crash is checked in `losses`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,31 +13,31 @@ use super::losses::Losses;
 use crate::counters::Counters;
 use crate::queue::{Time, ms};
 
-/// Windows are so much shorter or longer by the clocks of members.
+/// How much shorter or longer a window can be on a member's clock.
 const DRIFT_PERCENT: u64 = 3;
-/// What is handed over counts from when it is taken in, which a process that is stopped does late.
+/// Handed-over usage is dated from its arrival, which a paused process delays by up to this long.
 const UNDER_WAY: Time = ms(3500);
 
-/// Requests that count in one counter.
+/// The usage of one counter that a process knows of.
 #[derive(Clone, Debug, Default)]
 pub struct Known {
     root: u64,
-    /// By number.
+    /// Time and cost of each allowed request, by its number.
     taken: BTreeMap<u64, (Time, u32)>,
-    /// Of these all that was spent.
+    /// The leases granted on the counter. Everything spent from them counts.
     loans: BTreeSet<u64>,
-    /// Whether some came from another.
+    /// Whether some usage came from another process.
     is_inherited: bool,
-    /// Whether two had counted apart. What they had lent until then may be more than the limit together.
+    /// Whether two separately counted copies were merged. Their leases together may exceed the limit.
     is_joined: bool,
-    /// Whether who has it next was told of all of it.
+    /// Whether the successor has been sent all of it.
     is_told: bool,
 }
 
-/// What one process hands to another, by counter.
+/// The usage that a message carries between processes, by counter.
 pub type Carried = Vec<(u128, Known)>;
 
-/// See the module.
+/// The true usage of every counter, against which decisions are checked.
 #[derive(Debug, Default)]
 pub struct Oracle {
     is_exact: bool,
@@ -45,21 +45,21 @@ pub struct Oracle {
     number: u64,
     /// By process and counter.
     known: BTreeMap<(u64, u128), Known>,
-    /// What was spent of each loan.
+    /// The hits spent from each lease.
     spent: BTreeMap<u64, Vec<(Time, u32)>>,
-    /// By which version of the ring a process gave a counter away.
+    /// The ring version under which a process handed a counter over.
     given: BTreeMap<(u64, u128), u64>,
-    /// Of counters of which all hear: who let how many through, and when.
+    /// For gossip counters: the process, time and cost of each allowed request.
     heard: BTreeMap<u128, Vec<(u64, Time, u32)>>,
-    /// Since when a process tells another.
+    /// Since when one process has had another as a gossip peer.
     met: BTreeMap<(u64, u64), Time>,
-    /// What each let through alone, as one of so many.
+    /// Hits allowed by local fallback, by process, counter and member count.
     shares: BTreeMap<(u64, u128, u32), Vec<(Time, u32)>>,
     held: Held,
     pub losses: Losses,
 }
 
-/// The part of a window that is the same by all clocks, and what may belong to it by any.
+/// The shortest and longest true length of the claim's window, given clock drift.
 fn windows(claim: &Claim) -> (Micros, Micros) {
     let length = claim.quota.window.length();
     let drift = length / 100 * DRIFT_PERCENT;
@@ -72,8 +72,8 @@ fn sum<'t>(taken: impl Iterator<Item = &'t (Time, u32)>, now: Time, length: Micr
 }
 
 impl Oracle {
-    /// Whether owners refuse nobody early: they lend nothing, and have room for all that logs remember. And whether there is a
-    /// counter for every key.
+    /// `is_exact`: owners never refuse early, since there are no leases and the log budget suffices. `has_room`: the counter
+    /// table fits every key.
     pub fn new(is_exact: bool, has_room: bool) -> Self {
         Self {
             is_exact,
@@ -87,7 +87,7 @@ impl Oracle {
         sum(known.taken.values().chain(loans.flatten()), now, length)
     }
 
-    /// An owner decided, as one of so many and by this version of the ring.
+    /// Checks and records an owner's decision.
     pub fn decided(
         &mut self,
         (id, members): (&Id, u32),
@@ -99,11 +99,11 @@ impl Oracle {
         let is_allowed = judged.all(|(claim, finding)| finding.fits || claim.is_shadow);
         assert_eq!(
             decision.is_allowed, is_allowed,
-            "shadow: a rule that only counts refused"
+            "shadow: a rule in shadow mode refused a request"
         );
         counters.add(match is_allowed {
-            true if purpose.counts() => "let through by the owner",
-            true => "set aside by an owner",
+            true if purpose.counts() => "allowed by the owner",
+            true => "reserved by an owner",
             false => "refused by the owner",
         });
         let said = (purpose, claims, decision);
@@ -113,7 +113,7 @@ impl Oracle {
             let given = self.given.get(&place).copied();
             assert!(
                 given.is_none_or(|given| given < version),
-                "hand-over: {} decides on what it gave away by ring {given:?}",
+                "hand-over: {} decided on a counter that it handed over at ring {given:?}",
                 id.name
             );
             let known = self.known.entry(place).or_default();
@@ -125,18 +125,18 @@ impl Oracle {
             self.losses.judge_doubt(finding);
             let is_in_doubt = matches!(finding.source, Source::Doubt(_));
             if claim.is_shadow {
-                counters.add_if("over a limit that only counts", !finding.fits);
+                counters.add_if("over limit in shadow mode", !finding.fits);
                 continue;
             }
-            counters.add_if("refused for want of a counter", finding.is_crowded_out);
-            counters.add_if("let through in doubt", is_in_doubt && is_allowed);
+            counters.add_if("refused because the counter table was full", finding.is_crowded_out);
+            counters.add_if("allowed in doubt", is_in_doubt && is_allowed);
             counters.add_if("refused in doubt", is_in_doubt && !finding.fits);
             let limit = claim.quota.limit;
             if is_allowed {
                 let count = self.count(known, now, shortest) + claim.cost;
                 assert!(
                     count <= limit,
-                    "bound: {} let {count} of {limit} through in a window",
+                    "bound: {} allowed {count} of {limit} in a window",
                     id.name
                 );
                 if !purpose.counts() {
@@ -167,24 +167,24 @@ impl Oracle {
         }
     }
 
-    /// A request on which several owners decide has its answer.
+    /// A two-phase request has finished.
     pub fn ended(&mut self, request: u64, claims: &[Claim], decision: &Decision) {
         self.held.ended(request, claims, decision);
     }
 
-    /// What a process had set aside for one is free again.
+    /// A process released a reservation.
     pub fn released(&mut self, id: &Id, request: u64) {
         self.held.released(id.incarnation, request);
     }
 
-    /// An owner lends.
+    /// An owner granted a lease.
     pub fn lent(&mut self, id: &Id, number: u64, wanted: &Amount) {
         let known = self.known.entry((id.incarnation, wanted.key)).or_default();
         known.root = wanted.root;
         known.loans.insert(number);
     }
 
-    /// Somebody spends what it was lent: whoever has the counter knows of it.
+    /// A holder spent from a lease. The hits count for every process that knows of the lease.
     pub fn spent(&mut self, number: u64, claim: &Claim, now: Time) {
         let spent = self.spent.entry(number).or_default();
         spent.push((now, claim.cost));
@@ -195,18 +195,18 @@ impl Oracle {
             let count = self.count(known, now, windows(claim).0);
             assert!(
                 count <= limit,
-                "bound: with a loan {count} of {limit} went on in a window"
+                "bound: with a lease {count} of {limit} were allowed in a window"
             );
         }
     }
 
-    /// A process gives away what another has from now on: what each gets.
+    /// A process hands counters over. Returns the usage that each recipient should receive.
     pub fn gives(&mut self, id: &Id, change: &Succession) -> BTreeMap<String, Carried> {
         let own = (id.incarnation, 0)..=(id.incarnation, u128::MAX);
         let mut carried = BTreeMap::<String, Carried>::new();
         let mut given = Vec::new();
         for ((_, key), known) in self.known.range(own) {
-            // Who had no room for it refused it, and cannot hand it on.
+            // A counter that overflowed the table was refused here, and cannot be passed on.
             let may_be_gone = known.is_inherited && !self.has_room;
             for heir in change.heirs(*key, known.root) {
                 let known = match may_be_gone {
@@ -237,7 +237,7 @@ impl Oracle {
         carried
     }
 
-    /// An owner tells who has his counters next of those that count for long. Loans are under way: he counts them later.
+    /// An owner replicates its long-window counters. Outstanding leases are left out: they are counted when they end.
     pub fn tells(&mut self, id: &Id, ring: &Ring, is_again: bool) -> BTreeMap<String, Carried> {
         let own = (id.incarnation, 0)..=(id.incarnation, u128::MAX);
         let mut carried = BTreeMap::<String, Carried>::new();
@@ -261,7 +261,7 @@ impl Oracle {
         carried
     }
 
-    /// It has come. Of what counts for long two may know the same: who knows more is right.
+    /// Usage arrived at a process. Of two copies of a replicated counter, the one with more usage wins.
     pub fn takes(&mut self, id: &Id, carried: Carried) {
         let keys = carried.iter().map(|(key, _)| *key).collect();
         self.held.moved(id.incarnation, &keys);
@@ -287,7 +287,7 @@ impl Oracle {
         }
     }
 
-    /// What a process knew is gone with it; how many counters that were.
+    /// A process exited and its usage is lost. Returns the number of counters.
     pub fn forgets(&mut self, id: &Id) -> usize {
         let before = self.known.len();
         self.known
@@ -297,7 +297,7 @@ impl Oracle {
         before - self.known.len()
     }
 
-    /// A process goes by this ring from now on: these tell each other.
+    /// A process applied a ring, which sets its gossip peers.
     pub fn meets(&mut self, id: &Id, ring: &Ring, now: Time) {
         let own = id.incarnation;
         let is_there = |other: &u64| ring.members.values().any(|it| it == other);
@@ -308,7 +308,7 @@ impl Oracle {
         }
     }
 
-    /// A process let something through by what it had heard; or by its share, where it had not.
+    /// Checks a request allowed on a gossip counter: against the limit if `has_heard`, and otherwise against the member's share.
     pub fn heard(
         &mut self,
         id: &Id,
@@ -323,7 +323,7 @@ impl Oracle {
             let both = [(own, other), (other, own)].map(|met| self.met.get(&met).copied());
             Some(both[0]?.max(both[1]?))
         };
-        // Whoever counts as heard told all that is older.
+        // A peer that is not partitioned has reported all usage older than this.
         let until = now.saturating_sub(MAX_LAG * (100 + DRIFT_PERCENT) / 100);
         let is_known = |(by, at, _): &&(u64, Time, u32)| match *by == own {
             true => true,
@@ -341,13 +341,13 @@ impl Oracle {
         };
         assert!(
             count <= most,
-            "bound: {} knew of {count} of {most} in a window, and let them through",
+            "bound: {} knew of {count} of {most} in a window, and still allowed the request",
             id.name
         );
         taken.push((own, now, claim.cost));
     }
 
-    /// A process let something through that the owner should have decided on.
+    /// Checks a request that was allowed by local fallback.
     pub fn shared(
         &mut self,
         id: &Id,
@@ -361,7 +361,7 @@ impl Oracle {
         for claim in claims.iter().filter(|claim| !claim.is_shadow) {
             match claim.on_partition {
                 OnPartition::Allow => continue,
-                OnPartition::Deny => panic!("onPartition: {} let something through", id.name),
+                OnPartition::Deny => panic!("onPartition: {} allowed a request despite Deny", id.name),
                 OnPartition::Local => {}
             }
             let key = (id.incarnation, claim.key, members);
@@ -373,7 +373,7 @@ impl Oracle {
             );
             assert!(
                 count <= limit,
-                "bound: {} let {count} of its share of {limit} through",
+                "bound: {} allowed {count} with a share of {limit}",
                 id.name
             );
         }

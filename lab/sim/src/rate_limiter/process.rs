@@ -1,4 +1,4 @@
-//! A member's place: its clock, and the process that runs there, if one does.
+//! A simulated node: its clock, and the member process that runs on it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,58 +11,58 @@ use quorate_rate_limiter_core::{Claim, Counters, Micros};
 use super::accord::{Joint, Part};
 use crate::queue::Time;
 
-/// What the wall clocks show at the beginning, give or take an hour.
+/// The wall clock time at the start, before each process's offset.
 const EPOCH: Micros = 20_000 * 86_400 * 1_000_000;
 
-/// See the module.
+/// A machine with a clock, on which one process runs at a time.
 #[derive(Debug)]
 pub struct Place {
     pub name: String,
-    /// How fast its clock runs, in millionths.
+    /// The clock rate, in millionths of true time.
     pub speed: u64,
-    /// How many processes it had.
+    /// The number of processes started so far.
     pub life: u64,
     pub paused_until: Time,
     pub process: Option<Process>,
 }
 
-/// What a client wants to know.
+/// A client request.
 #[derive(Clone, Debug)]
 pub struct Request {
     pub claims: Vec<Claim>,
     pub begun: Time,
 }
 
-/// A process: what it holds goes with it.
+/// A member process. Its state is lost when it exits.
 #[derive(Debug)]
 pub struct Process {
     pub started: Time,
-    /// How far its wall clock was ahead when it took the time.
+    /// The offset of its wall clock at startup.
     pub ahead: Micros,
     pub seat: Seat,
     pub deeds: Deeds,
     pub counters: Counters,
     pub purses: Purses,
     pub gossip: Gossip,
-    /// For which nothing was handed over yet.
+    /// Ring changes whose handover has not started.
     pub changes: VecDeque<Succession>,
-    /// The last version for which everything was.
+    /// The last ring version whose handover is complete.
     pub followed: u64,
-    /// By which it told last who has its counters next.
+    /// The ring version of the last replication pass.
     pub told: u64,
-    /// The most that there were.
+    /// The largest member count seen.
     pub members: u32,
-    /// Whether it ever took part: it has an answer for everybody then.
+    /// Whether it has ever joined. From then on it serves clients.
     pub has_begun: bool,
-    /// Whether it is to end.
+    /// Whether it is shutting down gracefully.
     pub leaves: bool,
-    /// Questions to others, by number.
+    /// Forwarded requests that await a response, by number.
     pub open: BTreeMap<u64, Request>,
-    /// The same, of requests that several owners decide on.
+    /// The same for claim groups of two-phase requests.
     pub parts: BTreeMap<u64, Part>,
-    /// These, by their own numbers.
+    /// Two-phase requests in progress, by reservation number.
     pub joint: BTreeMap<u64, Joint>,
-    /// The last loan that it asked for, of each counter.
+    /// The number of the last lease requested for each counter.
     pub borrowed: BTreeMap<u128, u64>,
 }
 
@@ -71,7 +71,7 @@ impl Process {
         self.seat.id()
     }
 
-    /// Takes in a ring as it is shown; whether something is to be handed over.
+    /// Applies a ring. Returns whether it is newer and needs a handover.
     pub fn learn(&mut self, ring: Ring, asked: Option<Duration>, clock: Duration) -> bool {
         self.gossip.meet(&ring);
         self.members = self.members.max(ring.members.len() as u32);
@@ -88,14 +88,14 @@ impl Process {
 }
 
 impl Place {
-    /// What its boot-time clock shows: it begins anywhere.
+    /// The boot-time clock. Its origin is arbitrary.
     pub fn clock(&self, now: Time) -> Duration {
         let started = self.process.as_ref().map_or(0, |process| process.started);
         let age = u128::from(now - started) * u128::from(self.speed) / 1_000_000;
         Duration::from_micros(age as u64) + Duration::from_secs(self.life)
     }
 
-    /// The time as its counters have it: taken once, and counted on.
+    /// The counters' time: the wall clock at startup, advanced monotonically.
     pub fn time(&self, now: Time) -> Micros {
         let ahead = self.process.as_ref().map_or(0, |process| process.ahead);
         EPOCH + ahead + self.clock(now).as_micros() as Micros

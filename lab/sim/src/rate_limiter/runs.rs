@@ -1,4 +1,4 @@
-//! The simulation as any other.
+//! Implements [`Simulation`] for the rate limiter.
 
 use super::Limits;
 use super::world::simulate;
@@ -6,31 +6,31 @@ use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
-/// What a long run must have reached.
+/// The events that a long run must reach at least once.
 const DEMANDED: [&str; 32] = [
-    "let through by the owner",
+    "allowed by the owner",
     "refused by the owner",
-    "refused for want of a counter",
-    "set aside by an owner",
-    "let through by several owners",
+    "refused because the counter table was full",
+    "reserved by an owner",
+    "allowed by several owners",
     "refused by one of several owners",
-    "let through by a loan",
-    "let through by hearsay",
-    "let through by a share",
-    "over a limit that only counts",
-    "asked again while counters change hands",
-    "asked by another ring",
-    "rings that another member showed",
-    "handed over to who has no room",
-    "loans",
+    "allowed from a lease",
+    "allowed by gossip",
+    "allowed by local fallback",
+    "over limit in shadow mode",
+    "retried during a handover",
+    "requests with another ring version",
+    "rings received from a peer",
+    "handed over to a full table",
+    "leases granted",
     "counters handed over",
-    "counters told to who has them next",
+    "counters replicated",
     "counters lost with their owner",
-    "let through in doubt",
+    "allowed in doubt",
     "refused in doubt",
-    "changes of the ring",
-    "thrown out of the ring alive",
-    "gone from the ring",
+    "ring changes",
+    "healthy members evicted",
+    "missing members evicted",
     "messages lost",
     "messages delivered twice",
     "messages delivered after newer ones",
@@ -38,8 +38,8 @@ const DEMANDED: [&str; 32] = [
     "partitions",
     "links cut in one direction only",
     "processes stopped for a while",
-    "processes that ended as they should",
-    "reads of the ring that came late",
+    "graceful shutdowns",
+    "slow ring reads",
 ];
 
 impl Simulation for Limits {

@@ -1,4 +1,4 @@
-//! What a seed's simulation is like: each seed turns a random subset of the faults off.
+//! Swarm testing: each seed draws its sizes and rules, and enables a random subset of the faults.
 
 use fastrand::Rng;
 use quorate_rate_limiter_core::{
@@ -11,7 +11,7 @@ use crate::queue::{Time, ms};
 /// How much faster than the slowest clock the fastest may run, in millionths.
 const DRIFT: u64 = 48_000;
 
-/// Whose rules hold. Each request is of one of them.
+/// The rule domains. Each request uses one.
 pub const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
 
 /// The faults and sizes of one simulation.
@@ -19,15 +19,15 @@ pub const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
 pub struct Swarm {
     /// How many members there are.
     pub members: usize,
-    /// How many counters each may have.
+    /// The capacity of each member's counter table.
     pub most: usize,
-    /// Different values of a key.
+    /// The number of distinct values of each descriptor key.
     pub tenants: u32,
     pub users: u32,
-    /// What an owner does, and what is said without him.
+    /// The rules' sharing mode and fallback.
     pub sharing: Sharing,
     pub on_partition: OnPartition,
-    /// Windows, in seconds, and what goes on in one: of a tenant, of a user, and in a day.
+    /// The short window in seconds, and the limits per tenant, per user and per day.
     pub seconds: u32,
     pub limits: [u32; 3],
     /// How long faults last.
@@ -36,26 +36,26 @@ pub struct Swarm {
     pub fault_every: Time,
     /// The mean time between two requests.
     pub think: Time,
-    /// How long somebody is away before others have what was his.
+    /// How long a member is missing before it is evicted.
     pub away: Time,
-    /// What happens to what members tell each other and want no answer to.
+    /// The fault rates for gossip and lease messages.
     pub network: Odds,
     pub partitions: bool,
     pub one_way: bool,
     pub crashes: bool,
     pub restarts: bool,
     pub pauses: bool,
-    /// Members are thrown out though nothing ails them.
+    /// Whether healthy members are evicted.
     pub injustice: bool,
-    /// The ring is read late.
+    /// Whether ring reads can be slow.
     pub late_reads: bool,
     pub skew: bool,
 }
 
 impl Swarm {
-    /// Draws one.
+    /// Draws a configuration.
     pub fn draw(rng: &mut Rng) -> Self {
-        // There are fewer counters than keys.
+        // A small table has fewer counters than there are keys.
         let is_small = rng.u8(..6) == 0;
         let mut some = || rng.bool();
         let (partitions, one_way, crashes) = (some(), some(), some());
@@ -97,17 +97,17 @@ impl Swarm {
         }
     }
 
-    /// Whether owners refuse nobody early: they lend nothing, and have room for all that logs remember.
+    /// Whether owners never refuse early: there are no leases, and the log budget suffices.
     pub fn is_exact(&self) -> bool {
         self.sharing == Sharing::Owner && self.has_room()
     }
 
-    /// Whether there is a counter for every key: where there is none, nobody remembers what others let through.
+    /// Whether the table fits every key. If not, gossiped usage can be dropped.
     pub fn has_room(&self) -> bool {
         self.most > 100
     }
 
-    /// Its rules, by which members mean the same counters.
+    /// The rule set, with the same hash key for all members.
     pub fn rules(&self) -> Rules {
         let window = Window {
             count: self.seconds.try_into().unwrap_or(std::num::NonZeroU32::MIN),
@@ -144,7 +144,7 @@ impl Swarm {
                 ..rule("all", gossip, &["tenant"], Effect::Limit(quota(tenant)))
             },
         ];
-        // Each has an owner of its own.
+        // These two rules have different shard keys, so requests need two phases.
         for key in ["tenant", "user"] {
             let name = format!("{key} of a pair");
             rules.push(Rule {
@@ -152,7 +152,7 @@ impl Swarm {
                 ..rule(&name, pairs, &[key], Effect::Limit(quota(tenant)))
             });
         }
-        // Of one at a time nothing is ever lent.
+        // A limit of 1 is never leased.
         if self.sharing == Sharing::Owner {
             rules.push(rule(
                 "shadow",
@@ -168,7 +168,7 @@ impl Swarm {
     pub fn speed(&self, rng: &mut Rng) -> u64 {
         let slowest = 1_000_000 - DRIFT / 2;
         match self.skew {
-            // The extremes are where it matters.
+            // Prefer the extremes, where lease bugs show.
             true if rng.bool() => slowest + DRIFT * rng.u64(..2),
             true => slowest + rng.u64(..=DRIFT),
             false => 1_000_000,

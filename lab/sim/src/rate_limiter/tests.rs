@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 use crate::run_seeds;
 
-/// A few seeds in every test run; the thousands are `quorate-sim limits`.
+/// Runs a few seeds in every test run. `quorate-sim limits` runs thousands.
 #[test]
 fn some_seeds_hold() {
     let report = run_seeds::<Limits>(0..60, 2, Duration::MAX, &|_| ());

@@ -1,4 +1,4 @@
-//! One simulation: the event loop, clients, and what is under way.
+//! One simulation run: the event loop, the clients and the network.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,12 +16,12 @@ use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
 use crate::trace::{Trace, fingerprint};
 
-/// The first requests come when the ring is whole, so that there is something to lose.
+/// Requests start once all members have joined, so that faults have state to lose.
 const BEGIN: Time = ms(2500);
-/// Wall clocks are so far apart at most.
+/// The largest offset between wall clocks.
 const HOURS: u64 = 2 * 3_600_000_000;
 
-/// Runs one simulation to its end. Panics when a property does not hold; `print` says everything that happens.
+/// Runs one simulation. Panics when a property is violated. `print` logs every event.
 pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     let mut world = World::new(seed, print);
     world.begin();
@@ -38,10 +38,10 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     }
 }
 
-/// What happens. `life` is the process that it happens to: it is past when that has ended.
+/// A scheduled event. `at` is the node and `life` its generation: events for an earlier process are dropped.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// A member reads the ring; the group shows it; the member sees it.
+    /// A member starts a ring read. `ServeRead` and `ReadResponse` follow.
     Read {
         at: usize,
         life: u64,
@@ -57,26 +57,26 @@ pub(super) enum Event {
         asked: Duration,
         ring: Ring,
     },
-    /// Somebody's wish comes to the group.
+    /// A proposal is committed.
     Change(Command),
-    /// Who is away is looked at.
+    /// The leader checks for missing members.
     Look,
-    /// A member gives away what is another's now.
+    /// A member hands over the counters of a ring change.
     HandOver {
         at: usize,
         life: u64,
     },
-    /// It tells who has its counters next of those that count for long.
+    /// A member replicates its long-window counters.
     Copy {
         at: usize,
         life: u64,
     },
-    /// It tells the others what they must know.
+    /// A member gossips and returns expired leases.
     Tick {
         at: usize,
         life: u64,
     },
-    /// Something comes from another member.
+    /// A frame arrives from another member.
     Deliver {
         at: usize,
         from: usize,
@@ -84,19 +84,19 @@ pub(super) enum Event {
     },
     /// A client makes a request.
     Client,
-    /// A member decides on it.
+    /// A member handles or retries a request.
     Ask {
         at: usize,
         life: u64,
         request: Request,
     },
-    /// Those are asked again who decide on a request together.
+    /// A member retries the current round of a two-phase request.
     Together {
         at: usize,
         life: u64,
         request: u64,
     },
-    /// Another member has not answered in time.
+    /// A forwarded request times out.
     Late {
         at: usize,
         life: u64,
@@ -106,17 +106,17 @@ pub(super) enum Event {
     Start {
         at: usize,
     },
-    /// A fault happens; the network's cuts are mended; faults end; whether all is well is looked at.
+    /// Nemesis events: inject a fault, heal partitions, stop injecting, check for recovery.
     Fault,
     Mend,
     EndOfFaults,
     Check,
 }
 
-/// What goes from one member to another, in the bytes that ship.
+/// A message between members, in the production encoding.
 #[derive(Clone, Debug)]
 pub(super) enum Frame {
-    /// A question or a notice, and the requests that the other knows of then.
+    /// A request or notification, with the oracle's record of the usage that it carries.
     Said(Vec<u8>, Carried),
     Answered(Vec<u8>),
 }
@@ -126,23 +126,23 @@ pub(super) struct World {
     pub swarm: Swarm,
     pub rules: Rules,
     pub queue: Queue<Event>,
-    /// What is asked and handed over comes in order, or not at all.
+    /// Carries requests and handovers: in order, or not at all.
     pub steady: Network,
-    /// What is told beside that may be lost, late or come twice.
+    /// Carries gossip and lease messages, which may be lost, delayed or duplicated.
     pub loose: Network,
     pub places: Vec<Place>,
     pub ring: Ring,
-    /// Since when whoever leads the group misses them.
+    /// Since when the leader has missed each member.
     pub away: Vec<Option<Time>>,
-    /// Of the counters that there are.
+    /// The shard keys of all counters so far.
     pub roots: BTreeSet<u64>,
     pub oracle: Oracle,
     pub counters: Counters,
     pub trace: Trace,
-    /// Of questions.
+    /// The last number used for a forwarded request.
     pub numbers: u64,
     pub healed_at: Option<Time>,
-    /// When somebody decided last though the owner could not be asked.
+    /// When a member last used local fallback.
     pub alone_at: Time,
     pub is_over: bool,
 }
@@ -202,7 +202,7 @@ impl World {
     fn take(&mut self, event: Event) {
         if let Some((at, life)) = self.whose(&event) {
             let place = &self.places[at];
-            // A process that is stopped takes everything in later, in the same order.
+            // A paused process handles its events later, in the same order.
             if place.paused_until > self.now() {
                 let until = place.paused_until;
                 return self.queue.at(until, event);
@@ -241,7 +241,7 @@ impl World {
         }
     }
 
-    /// The process that it happens to. What the group does happens to none.
+    /// The node and generation that an event is for. `None` for events that belong to no process.
     fn whose(&self, event: &Event) -> Option<(usize, u64)> {
         match event {
             Event::Read { at, life }
@@ -275,7 +275,7 @@ impl World {
         self.queue.after(pause, Event::Copy { at, life });
     }
 
-    /// A process dies, and what it held is gone.
+    /// Kills a process and discards its state.
     pub fn kill(&mut self, at: usize) {
         let now = self.now();
         let place = &mut self.places[at];
@@ -289,7 +289,7 @@ impl World {
         }
     }
 
-    /// One that was asked to end has given everything away.
+    /// Restarts a process that has completed a graceful shutdown.
     pub fn restart(&mut self, at: usize) {
         self.kill(at);
         let pause = ms(self.rng.u64(1..500));
@@ -298,7 +298,7 @@ impl World {
 
     fn client(&mut self) {
         let at = self.rng.usize(..self.places.len());
-        // Counters of days would soon be all that there are, where they are few.
+        // Daily counters would soon fill a small table.
         let domains = &DOMAINS[usize::from(!self.swarm.has_room())..];
         let domain = domains[self.rng.usize(..domains.len())];
         let tenant = self.rng.u32(..self.swarm.tenants).to_string();
@@ -325,12 +325,12 @@ impl World {
         self.queue.after(pause, Event::Client);
     }
 
-    /// Something that comes in order, or not at all.
+    /// Sends on the reliable network.
     pub fn send(&mut self, at: usize, to: &str, frame: Frame) {
         self.carry(at, to, frame, true);
     }
 
-    /// Something that may be lost.
+    /// Sends on the lossy network.
     pub fn tell(&mut self, at: usize, to: &str, notice: &Notice) {
         let frame = Frame::Said(notice.encode(), Carried::new());
         self.carry(at, to, frame, false);
@@ -339,7 +339,7 @@ impl World {
     fn carry(&mut self, from: usize, to: &str, frame: Frame, is_steady: bool) {
         let now = self.now();
         let Some(at) = self.places.iter().position(|place| place.name == to) else {
-            panic!("member {from} sends to {to}, which is nobody")
+            panic!("member {from} sends to {to}, which does not exist")
         };
         let network = match is_steady {
             true => &mut self.steady,

@@ -54,7 +54,7 @@ fn write(up: &Up, case: &Case) -> Result<()> {
     Ok(())
 }
 
-/// What each user has left. `explain` takes nothing.
+/// Reads each user's remaining quota with `explain`, which consumes nothing.
 fn read(up: &Up, case: &Case) -> Result<Value> {
     let url = case.endpoints(up)?.remove(0);
     let mut counters = json!({});

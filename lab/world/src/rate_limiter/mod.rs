@@ -1,5 +1,5 @@
-//! A client of a RateLimiter (curl), and its judge: nobody is let through more often than the limit says, but for what members that
-//! were lost had counted.
+//! The RateLimiter workload: a curl client and its checker. No user may exceed the limit, apart from a bounded allowance for
+//! lost or partitioned members.
 
 pub(crate) mod fixture;
 
@@ -16,15 +16,15 @@ use tokio::runtime::Runtime;
 use crate::progress::Progress;
 use crate::{AtWork, Workload};
 
-/// How often each user is let through, in an hour.
+/// Each user's limit per hour.
 pub const LIMIT: usize = 12;
-/// How many members keep the limits together.
+/// The cluster size.
 const MEMBERS: usize = 3;
-/// What the others let through at most while one does not answer: their shares.
+/// The most that the other members allow by local fallback while an owner is unreachable.
 pub const SHARES: usize = (MEMBERS - 1) * (LIMIT / MEMBERS);
 const USERS: usize = 40;
 
-/// The spec of a RateLimiter that keeps these limits.
+/// The spec of a RateLimiter with these limits.
 #[must_use]
 pub fn spec() -> Value {
     json!({
@@ -33,18 +33,18 @@ pub fn spec() -> Value {
     })
 }
 
-/// How many of so many requests each of these members lets through, for each user.
+/// Sends `requests` requests per user to each endpoint. Returns how many were allowed, by user.
 ///
 /// # Errors
-/// When one does not answer in time.
+/// A member does not respond in time.
 pub fn allowed(endpoints: &[String], requests: usize) -> Result<Vec<usize>> {
     allowed_by("user", endpoints, requests)
 }
 
-/// The same, where another key has the user's name.
+/// Like [`allowed`], with the user's name under the descriptor key `key`.
 ///
 /// # Errors
-/// When one does not answer in time.
+/// A member does not respond in time.
 pub fn allowed_by(key: &str, endpoints: &[String], requests: usize) -> Result<Vec<usize>> {
     let mut allowed = vec![0; USERS];
     for endpoint in endpoints {
@@ -73,10 +73,10 @@ fn post(endpoint: &str, path: &str, body: &Value) -> Result<Value> {
     Ok(serde_json::from_slice(&output.stdout)?)
 }
 
-/// Who decides on each user's counter, where this key has his name.
+/// The owner of each user's counter, with the user's name under the descriptor key `key`.
 ///
 /// # Errors
-/// When the member does not answer in time, or an owner does not.
+/// The member or an owner does not respond in time.
 pub fn owners(key: &str, endpoint: &str) -> Result<Vec<Owner>> {
     let owner = |user| {
         let check = json!({ "descriptor": { key: format!("user-{user}") } });
@@ -89,38 +89,38 @@ pub fn owners(key: &str, endpoint: &str) -> Result<Vec<Owner>> {
     (0..USERS).map(owner).collect()
 }
 
-/// Who decides on a counter.
+/// The owner of a counter.
 #[derive(Debug)]
 pub struct Owner {
     /// The member.
     pub name: String,
-    /// Whether it lacks something that was counted. Who refuses everybody for that keeps every bound.
+    /// Whether the counter may have lost usage. Check it: an owner that refuses everything satisfies every upper bound.
     pub is_in_doubt: bool,
 }
 
-/// Adds what was let through, user by user.
+/// Adds allowed counts, user by user.
 pub fn add(sum: &mut [usize], more: &[usize]) {
     sum.iter_mut()
         .zip(more)
         .for_each(|(sum, more)| *sum += more);
 }
 
-/// How the client behaves, and what it has to bear.
+/// The workload's settings.
 #[derive(Clone, Debug, Default)]
 pub struct Questions {
-    /// How long it rests between questions.
+    /// The pause between batches.
     pub rest: Duration,
-    /// How many members are lost with what they counted, or cut off, at most.
+    /// The most members that crash or are partitioned during the run.
     pub faults: usize,
 }
 
-/// The client at work.
+/// The running client.
 struct Asked {
     faults: usize,
     progress: Arc<Progress>,
     endpoints: Arc<Mutex<Vec<String>>>,
     over: Arc<AtomicBool>,
-    /// Hands over what was let through.
+    /// Returns the allowed counts by user.
     asks: Option<JoinHandle<Vec<usize>>>,
 }
 
@@ -138,7 +138,7 @@ impl Workload for Questions {
                 }
                 let whom = whom.lock().unwrap_or_else(PoisonError::into_inner).clone();
                 let one = whom.get(round % whom.len().max(1)).cloned();
-                // Who does not answer has let nobody through.
+                // A failed request counts as not allowed.
                 if let Ok(more) = allowed(one.as_slice(), 1)
                     && one.is_some()
                 {
@@ -172,7 +172,7 @@ impl AtWork for Asked {
         self.progress.now()
     }
 
-    /// An answer is a write: it is counted.
+    /// Every response counts as a write, since it updates a counter.
     fn acknowledged(&self, from: u64, to: u64) -> (usize, usize) {
         let answers = self.progress.acknowledged(from, to);
         (answers, answers)
@@ -184,16 +184,16 @@ impl AtWork for Asked {
 
     fn judge(mut self: Box<Self>, endpoints: &[String], _: &Runtime) -> Result<String> {
         self.over.store(true, Ordering::Relaxed);
-        let asks = self.asks.take().context("it is asked once")?.join();
+        let asks = self.asks.take().context("the client was already stopped")?.join();
         let mut sum = asks.map_err(|_| anyhow!("a thread panicked"))?;
         let first = endpoints.get(..1).context("a member")?;
         add(&mut sum, &allowed(first, LIMIT)?);
         let beyond = allowed(endpoints, 1)?;
         ensure!(
             beyond.iter().all(|allowed| *allowed == 0),
-            "who has used up a limit is let through: {beyond:?}"
+            "users were allowed beyond their limit: {beyond:?}"
         );
-        // The limit and all shares; and of each fault the shares of new processes, and of who takes over.
+        // The limit plus one set of fallback shares, and per fault the shares of new processes and new owners.
         let most = (2 + self.faults) * LIMIT;
         let fits = |allowed: &usize| (LIMIT..=most).contains(allowed);
         ensure!(sum.iter().all(fits), "{LIMIT} to {most}: {sum:?}");
@@ -204,7 +204,7 @@ impl AtWork for Asked {
     }
 }
 
-/// A test that failed leaves nobody who asks.
+/// Stops the client, even if the test failed.
 impl Drop for Asked {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);

@@ -1,34 +1,34 @@
-//! What a command's client is told. It is kept in the session for a retry, so it holds no keys and no values.
+//! The response to a command. Sessions cache it for retries, so it holds no keys or values.
 
 use bytes::Bytes;
 use prost::Message;
 
-/// The answer to a command.
+/// The response to a command.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
-    /// The command's own revision, or the store's at that point when it changed nothing.
+    /// The revision of the command, or the store's current one if the command changed nothing.
     #[prost(uint64, tag = "1")]
     pub revision: u64,
-    /// What came of it.
+    /// The outcome.
     #[prost(oneof = "Verdict", tags = "2, 3, 4")]
     pub verdict: Option<Verdict>,
 }
 
-/// What came of a command.
+/// The outcome of a command.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum Verdict {
-    /// All conditions held, all operations were done.
+    /// All conditions held and all operations were applied.
     #[prost(message, tag = "2")]
     Applied(Applied),
-    /// A condition did not hold, nothing was done.
+    /// A condition failed and nothing changed.
     #[prost(message, tag = "3")]
     Failed(Failed),
-    /// The command is invalid, nothing was done. The text says why.
+    /// The command is invalid and nothing changed. The text gives the reason.
     #[prost(string, tag = "4")]
     Rejected(String),
 }
 
-/// All operations were done.
+/// The results of an applied command.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Applied {
     /// One for each operation, in order.
@@ -36,27 +36,27 @@ pub struct Applied {
     pub results: Vec<OperationResult>,
 }
 
-/// What an operation found.
+/// The result of one operation.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct OperationResult {
-    /// The revision of the key's last change before this command; 0 when there was no such key.
+    /// The key's `mod_revision` before this command, or 0 if it did not exist.
     #[prost(uint64, tag = "1")]
     pub previous: u64,
 }
 
-/// A condition did not hold.
+/// The first condition that failed.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Failed {
-    /// Which: the first, counted from 0.
+    /// The condition's index.
     #[prost(uint32, tag = "1")]
     pub condition: u32,
-    /// The revision of its key's last change; 0 when there is no such key.
+    /// The key's `mod_revision`, or 0 if it does not exist.
     #[prost(uint64, tag = "2")]
     pub found: u64,
 }
 
 impl Answer {
-    /// An answer with its verdict.
+    /// Creates a response.
     pub(crate) fn new(revision: u64, verdict: Verdict) -> Self {
         Self {
             revision,
@@ -64,13 +64,12 @@ impl Answer {
         }
     }
 
-    /// The bytes that the group keeps and hands out.
+    /// Encodes the response for the group to store and return.
     pub fn to_bytes(&self) -> Bytes {
         self.encode_to_vec().into()
     }
 
-    /// Reads what [`Answer::to_bytes`] wrote. An answer comes from the group itself, perhaps from a member of
-    /// another version.
+    /// Decodes what [`CommandResponse::to_bytes`] wrote, possibly on a member of another version.
     pub fn from_bytes(bytes: &[u8]) -> Result<(u64, Verdict), prost::DecodeError> {
         let answer = Self::decode(bytes)?;
         let unknown = || {

@@ -1,32 +1,32 @@
-//! What is replicated: one command with conditions and operations covers PUT, DELETE and batch.
+//! The replicated command: conditions and operations, like an etcd transaction. PUT, DELETE and batch all map to it.
 
 use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes};
 use prost::Message;
 
-/// A command: when all conditions hold, all operations are done, as one change with one revision.
+/// A transaction. If all conditions hold, all operations are applied atomically under one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Command {
-    /// All are judged on the state before the command, and before any operation.
+    /// All are evaluated on the state before any operation.
     pub conditions: Vec<Condition>,
-    /// What to do. No key occurs twice.
+    /// The writes. No key occurs twice.
     pub operations: Vec<Operation>,
-    /// Whether it was asked as a request for one key. Its answer is of another form than a batch's: neither is the
-    /// retry of the other.
+    /// Whether it came from a single-key request. That has another response format than a batch, so neither counts as a retry
+    /// of the other.
     pub single: bool,
 }
 
-/// What must be true of a key.
+/// A comparison on a key (etcd's `Compare`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     /// The key.
     pub key: Bytes,
-    /// What must be true of it.
+    /// The expected state of the key.
     pub expect: Expect,
 }
 
-/// What a [`Condition`] demands.
+/// The state that a [`Condition`] expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
     /// The key does not exist (`If-None-Match: *`).
@@ -38,7 +38,7 @@ pub enum Expect {
 }
 
 impl Expect {
-    /// Judges it; `found` is the revision at which the key was last changed, `None` when there is no such key.
+    /// Evaluates the condition. `found` is the key's `mod_revision`, or `None` if it does not exist.
     pub fn holds(self, found: Option<u64>) -> bool {
         match self {
             Self::Missing => found.is_none(),
@@ -51,14 +51,14 @@ impl Expect {
 /// One write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Sets a key. Always a change, the same value too.
+    /// Sets a key. It takes a revision even if the value is the same.
     Put {
         /// The key.
         key: Bytes,
         /// Its new value.
         value: Bytes,
     },
-    /// Removes a key. No change when there is none.
+    /// Removes a key. Deleting a missing key changes nothing.
     Delete {
         /// The key.
         key: Bytes,
@@ -74,13 +74,13 @@ impl Operation {
     }
 }
 
-/// Why a command cannot be applied. Every member finds the same, so the command is answered and changes nothing.
+/// Why a command is invalid. The check is deterministic, so every member rejects the command and changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Invalid {
-    /// The bytes are no command that this version knows.
+    /// The bytes are not a command that this version knows.
     #[error("the command cannot be decoded: {0}")]
     Undecodable(String),
-    /// It says nothing.
+    /// It has neither conditions nor operations.
     #[error("the command has neither conditions nor operations")]
     Empty,
     /// A key is written twice.
@@ -98,7 +98,7 @@ impl Command {
         }
     }
 
-    /// The bytes to replicate. Equal commands give equal bytes: a retry in a session is recognised by them.
+    /// Encodes the command for the log. The encoding is deterministic, since sessions recognize a retry by its bytes.
     pub fn encode(&self) -> Bytes {
         let batch = wire::Batch {
             conditions: self.conditions.iter().map(wire::Condition::from).collect(),
@@ -112,7 +112,7 @@ impl Command {
         .into()
     }
 
-    /// Reads and checks what [`Command::encode`] wrote; of `Bytes` nothing is copied. Any bytes may come.
+    /// Decodes and validates arbitrary bytes. Zero-copy for `Bytes`.
     pub fn decode(bytes: impl Buf) -> Result<Self, Invalid> {
         let command = wire::Command::decode(bytes)
             .map_err(|error| Invalid::Undecodable(error.to_string()))?;
@@ -136,7 +136,7 @@ impl Command {
         Ok(command)
     }
 
-    /// What a single condition or operation cannot know of the others.
+    /// Checks that the command is not empty and writes no key twice.
     pub fn check(&self) -> Result<(), Invalid> {
         if self.conditions.is_empty() && self.operations.is_empty() {
             return Err(Invalid::Empty);
@@ -211,7 +211,7 @@ impl TryFrom<wire::Operation> for Operation {
     }
 }
 
-/// The bytes in the log: tags are never used again for something else.
+/// The protobuf format in the log. Never reuse a tag.
 mod wire {
     use bytes::Bytes;
 

@@ -1,14 +1,14 @@
-//! Where the machine's data lies, below the prefix that the group gives it.
+//! The key layout in the state store, below the group's prefix.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use quorate_store::StateError;
 
 /// The key that holds the store's revision.
 pub(crate) const REVISION: &[u8] = &[0];
-/// What the keys of records begin with.
+/// The first byte of record keys.
 pub(crate) const RECORDS: u8 = 1;
 
-/// Where the record of a client's key lies.
+/// The storage key of a client's key.
 pub(crate) fn record_key(key: &[u8]) -> Bytes {
     let mut stored = BytesMut::with_capacity(1 + key.len());
     stored.put_u8(RECORDS);
@@ -25,7 +25,7 @@ pub(crate) fn decode_revision(stored: Option<&[u8]>) -> Result<u64, StateError> 
     Ok(u64::from_be_bytes(bytes))
 }
 
-/// The first key that does not begin with `prefix`; `None` when there is none (all bytes are 255).
+/// The exclusive end of a prefix range (etcd's `range_end`). `None` if every byte is 255.
 pub(crate) fn successor(prefix: &[u8]) -> Option<Bytes> {
     let keep = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=keep].to_vec();

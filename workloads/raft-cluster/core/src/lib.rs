@@ -1,8 +1,7 @@
-//! The replicated key-value state machine of a RaftCluster: commands, answers and what lies in the state store.
+//! The replicated key-value state machine of a RaftCluster: commands, responses and the stored layout.
 //!
-//! One revision counts for the whole group: each applied command that changes something takes the next one
-//! (etcd's `mod_revision`). A record keeps the revision of its creation, that of its last change, and how often it
-//! was written since its creation, so that etcd's own protocol can stand in front of the same commands later.
+//! The store has one revision counter, and each command that changes something increments it. As in etcd, a record has a
+//! `create_revision`, a `mod_revision` and a `version`, so that etcd's protocol could be served from the same commands.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod answer;

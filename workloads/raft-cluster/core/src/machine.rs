@@ -1,4 +1,4 @@
-//! How a command changes the state.
+//! Applies commands to the key-value state.
 
 use bytes::Bytes;
 use quorate_group_core::{StateMachine, Txn};
@@ -24,7 +24,7 @@ impl StateMachine for KeyValue {
     }
 }
 
-/// What a command needs of the state.
+/// The storage operations that applying a command needs.
 pub(crate) trait Table {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError>;
     fn put(&mut self, key: &[u8], value: Bytes);
@@ -75,7 +75,7 @@ pub(crate) fn apply(txn: &mut impl Table, command: Bytes) -> Result<Answer, Stat
     Ok(Answer::new(revision, Verdict::Applied(Applied { results })))
 }
 
-/// All conditions are judged before any write.
+/// Finds the first failing condition. All are evaluated before any write.
 fn first_failed(txn: &impl Table, command: &Command) -> Result<Option<Failed>, StateError> {
     for (at, condition) in (0..).zip(&command.conditions) {
         let found = find(txn, &condition.key)?.map(|record| record.mod_revision);
@@ -95,7 +95,7 @@ fn find(txn: &impl Table, key: &[u8]) -> Result<Option<Record>, StateError> {
         .transpose()
 }
 
-/// Whether the operation changes something.
+/// Applies an operation. Returns whether it changed anything.
 fn write(
     txn: &mut impl Table,
     operation: Operation,
@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(
             (a.create_revision, a.mod_revision, a.version),
             (4, 4, 1),
-            "a new life after the deletion"
+            "a recreated key starts at version 1"
         );
     }
 
@@ -221,7 +221,7 @@ mod tests {
         assert_eq!(
             run(stored, vec![when("a", Expect::Revision(1))], vec![]),
             (1, applied(&[])),
-            "a question is no change"
+            "a read-only command takes no revision"
         );
     }
 

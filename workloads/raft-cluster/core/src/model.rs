@@ -1,4 +1,4 @@
-//! What the tests compare with: the state machine as one would write it with no store beneath.
+//! Test support: an in-memory reference model of the state machine, and proptest strategies.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::{
     Verdict,
 };
 
-/// The naive machine.
+/// The reference model.
 #[derive(Default)]
 pub(crate) struct Model {
     pub(crate) revision: u64,
@@ -125,7 +125,7 @@ impl Read for Stored {
     }
 }
 
-/// Keys from a small alphabet, so that they meet.
+/// Keys from a small alphabet, so that they collide.
 pub(crate) fn key() -> impl Strategy<Value = Bytes> {
     prop::collection::vec(prop::sample::select(vec![0u8, b'a', 255]), 0..3).prop_map(Bytes::from)
 }

@@ -1,19 +1,19 @@
-//! What is kept of a key.
+//! The stored record of a key.
 
 use bytes::Bytes;
 use prost::Message;
 use quorate_store::StateError;
 
-/// A key's value and its history in numbers. The tags are those of etcd's `mvccpb.KeyValue`.
+/// A key's value, revisions and version. The tags are those of etcd's `mvccpb.KeyValue`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Record {
-    /// The revision at which the key came into being.
+    /// The revision at which the key was created.
     #[prost(uint64, tag = "2")]
     pub create_revision: u64,
     /// The revision of its last change; its entity tag.
     #[prost(uint64, tag = "3")]
     pub mod_revision: u64,
-    /// How often it was written since it came into being.
+    /// The number of writes since it was created.
     #[prost(uint64, tag = "4")]
     pub version: u64,
     /// The value.
@@ -36,7 +36,7 @@ impl Record {
         self.encode_to_vec().into()
     }
 
-    /// Reads what lies in the state store; the value shares its memory.
+    /// Decodes a stored record without copying its value.
     pub(crate) fn from_bytes(stored: Bytes) -> Result<Self, StateError> {
         Self::decode(stored)
             .map_err(|error| StateError::Corrupt(format!("a record cannot be decoded: {error}")))

@@ -1,4 +1,4 @@
-//! Reading the state: one key, or a page of keys in order.
+//! Reads the state: one key, or a page of a key range.
 
 use bytes::Bytes;
 use quorate_group_core::{GroupId, machine_prefix};
@@ -7,23 +7,22 @@ use quorate_store::{Read, StateError};
 use crate::layout::{RECORDS, REVISION, decode_revision, record_key, successor};
 use crate::record::Record;
 
-/// A group's records in a store or a frozen view of one. What belongs together (a record and the revision) must be
-/// read from one frozen view.
+/// Read access to a group's records. To get a record and the revision consistently, read both from one snapshot.
 pub struct View<'a> {
     read: &'a dyn Read,
     prefix: [u8; 9],
 }
 
-/// Which keys a page shall hold.
+/// Selects a page of a key range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PageQuery {
     /// Only keys that begin with this.
     pub prefix: Bytes,
     /// Only keys at or after this.
     pub start: Bytes,
-    /// At most so many.
+    /// The maximum number of entries.
     pub limit: usize,
-    /// At most so many bytes of keys and values, but always one entry if there is one.
+    /// The maximum size of keys and values. The first entry is returned even if it is larger.
     pub bytes: usize,
 }
 

@@ -1,25 +1,25 @@
-//! What makes one build of a member another than the next.
+//! Build variants: the hooks by which test builds differ from the released one.
 
 use axum::Router;
 use quorate_store::Disk;
 
 use crate::VERSION;
 
-/// A build. What ships is the default; whoever tests upgrades and lost power starts others, which are made in
-/// `examples/` and of which no setting of a shipped member knows.
+/// The properties of a build. The default is the released one. Upgrade and power-loss tests use the variants in `examples/`,
+/// which no setting of a released member can select.
 #[derive(Clone, Copy, Debug)]
 pub struct Build {
     /// Its version.
     pub version: &'static str,
     /// The highest feature level that it knows (DESIGN, section 4).
     pub feature_level: u32,
-    /// What lies between it and its disk.
+    /// Wraps the disk.
     pub seam: fn(Disk) -> Disk,
-    /// What lies between it and its clients.
+    /// Wraps the client routes.
     pub answers: fn(Router) -> Router,
-    /// Why it is never ready.
+    /// If set, the member is never ready, for this reason.
     pub unready: Option<&'static str>,
-    /// Whether its peers take it for a stranger.
+    /// Whether it uses a wrong cluster ID, so that its peers reject it.
     pub is_stranger: bool,
 }
 

@@ -30,12 +30,12 @@ use tokio::sync::Semaphore;
 
 use crate::settings::MemberSettings;
 
-/// The store's revision, on every answer that is a success.
+/// The header with the store's revision, on every successful response.
 pub const REVISION: HeaderName = HeaderName::from_static("quorate-revision");
-/// How old the state behind a stale answer may be, in milliseconds.
+/// The header with the maximum staleness of a stale read, in milliseconds.
 pub const MAX_AGE: HeaderName = HeaderName::from_static("quorate-max-age-ms");
 
-/// The group answers within the request timeout by itself; this is how much longer it is waited for.
+/// Added to the request timeout. The group enforces that timeout itself, so this is only a backstop.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// What the handlers share.
@@ -43,7 +43,7 @@ pub struct Api<G> {
     group: G,
     settings: MemberSettings,
     admission: Admission,
-    /// The turns of reads of many keys.
+    /// Limits concurrent range scans.
     walks: Arc<Semaphore>,
     names: Resolver,
 }
@@ -90,7 +90,7 @@ impl<G: GroupAccess> Api<G> {
             .with_state(Arc::new(self))
     }
 
-    /// Asks the group; what it does not answer in time is unknown.
+    /// Sends a request to the group. A timeout yields `Reply::Unknown`. After a failure, also returns the leader's URL if known.
     async fn ask(&self, request: Request) -> (Reply, Option<String>) {
         let patience = self.settings.request_timeout() + PATIENCE;
         let reply = tokio::time::timeout(patience, self.group.request(request))
@@ -104,9 +104,8 @@ impl<G: GroupAccess> Api<G> {
         (reply, leader)
     }
 
-    /// Where the leader's clients are served: the host of its peer address, and the port that is ours too, since
-    /// all members of a cluster are configured alike. Of a name from the hosts file clients know nothing: they get
-    /// its address.
+    /// The leader's client URL: the host of its peer address and our own client port, since all members are configured alike.
+    /// Clients cannot resolve names from the hosts file, so those are replaced by their address.
     fn leader_url(&self, why: &Refused) -> Option<String> {
         let member = self.group.leader(why)?;
         let port = self.settings.client_port;
@@ -123,7 +122,7 @@ impl<G: GroupAccess> Api<G> {
         Some(format!("{scheme}://{host}"))
     }
 
-    /// Reads a body of at most `limit` bytes, in time.
+    /// Reads a body of at most `limit` bytes within the request timeout.
     async fn body(
         &self,
         body: axum::body::Body,
@@ -134,7 +133,7 @@ impl<G: GroupAccess> Api<G> {
     }
 }
 
-/// How many pages are read at a time: half of the processors stay for the group.
+/// Scans may use half of the processors. The rest stay free for Raft.
 fn walks() -> usize {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     (processors / 2).max(1)

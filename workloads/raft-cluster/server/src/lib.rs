@@ -1,5 +1,5 @@
-//! A member of a RaftCluster: HTTP in front of one raft group. Any member serves any request: reads after a
-//! ReadIndex from its own state, writes by way of the leader.
+//! The RaftCluster member: an HTTP key-value API over one Raft group. Any member serves any request. It reads its own state
+//! after a ReadIndex, and forwards writes to the leader.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod build;
@@ -16,5 +16,5 @@ pub use settings::MemberSettings;
 /// The only group of a RaftCluster.
 pub const GROUP: quorate_group_core::GroupId = 1;
 
-/// The version of the build that ships.
+/// The version of the released build.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -1,4 +1,4 @@
-//! A member from start to end.
+//! Member lifecycle: startup, listeners and graceful shutdown.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,12 +32,12 @@ use crate::vitals::MemberVitals;
 
 /// The kind of resource that the member belongs to.
 const KIND: &str = "RaftCluster";
-/// Room in the group's queue beyond what clients may use, so that the operator and the pulse come through.
+/// Extra slots in the group's queue, so that admin requests and the liveness probe get through under load.
 const RESERVED_REQUESTS: usize = 64;
-/// A disk may stall this long before the process counts as wedged.
+/// Liveness fails after a stall of this length.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
 
-/// The listeners, open before anything else happens: a port in use must not cost an election.
+/// The listeners. They are bound first, so that a port conflict does not cause an election.
 struct Listeners {
     client: TcpListener,
     peer: TcpListener,
@@ -59,7 +59,7 @@ impl Listeners {
     }
 }
 
-/// Who gets how many of the process's file descriptors.
+/// The division of the process's file descriptors.
 #[derive(Clone, Copy)]
 struct Room {
     tables: usize,
@@ -73,7 +73,7 @@ impl Room {
         let tables = usize::try_from(RocksOptions::default().max_open_files).unwrap_or_default();
         let tables = descriptors.part(tables, 4);
         let peers = descriptors.part(TransportLimits::default().incoming_connections, 8);
-        // Of the faces for the operator and for health.
+        // The admin and health listeners.
         let promised = tables + peers + 2 * FEW_DESCRIPTORS;
         Ok(Self {
             tables,
@@ -83,10 +83,10 @@ impl Room {
     }
 }
 
-/// Runs the member until it is told to stop (`Ok`) or cannot go on.
+/// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
-    let stop = on_signal().context("signals cannot be listened to")?;
+    let stop = on_signal().context("cannot install signal handlers")?;
     let (host, _) = split(&settings.peer_address)?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[host])?;
     let listeners = Listeners::open(&settings).await?;
@@ -138,7 +138,7 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     until_stopped(handle, running, &faces, &stop, settings.drain_timeout()).await
 }
 
-/// Blocks.
+/// Opens the data directory. Blocks.
 fn open_data(settings: &MemberSettings, build: Build, room: Room) -> anyhow::Result<Data> {
     let options = RocksOptions {
         max_open_files: i32::try_from(room.tables)?,

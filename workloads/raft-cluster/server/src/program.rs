@@ -1,4 +1,4 @@
-//! The program: settings in, exit code out.
+//! The program's entry point.
 
 use std::process::ExitCode;
 
@@ -9,7 +9,7 @@ use quorate_node::program;
 use crate::build::Build;
 use crate::member::run;
 
-/// Runs a member of this build, as the command line says.
+/// Runs a member of this build with the settings from the command line.
 pub fn start(build: Build) -> ExitCode {
     let program = Program {
         name: "quorate-raft-cluster",

@@ -12,7 +12,7 @@ use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::raft_cluster as limits;
 use serde::Serialize;
 
-/// Everything that can be set, from outside in: who the member is, where it listens, how it behaves, its limits.
+/// The member's settings: identity, listeners, Raft tuning, resource limits and logging.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSettings {
@@ -22,104 +22,104 @@ pub struct MemberSettings {
     /// Name of the member, which is its pod's name
     #[arg(long)]
     pub name: String,
-    /// Folder for log, state, snapshots and identity
+    /// Directory for the log, state, snapshots and identity
     #[arg(long)]
     pub data_dir: PathBuf,
-    /// Own IP address: listeners bind to it and connections to peers leave from it
+    /// IP address for the listeners and for outbound connections to peers
     #[arg(long)]
     pub bind_address: IpAddr,
-    /// DNS name and port at which the peers reach this member, as name-0.name-peers.default.svc:7071
+    /// DNS name and port at which peers reach this member, such as name-0.name-peers.default.svc:7071
     #[arg(long)]
     pub peer_address: String,
     /// Port of the HTTP API for clients
     #[arg(long, default_value_t = 7070)]
     pub client_port: u16,
-    /// Port for the other members
+    /// Port for Raft traffic between members
     #[arg(long, default_value_t = 7071)]
     pub peer_port: u16,
-    /// Port for changes by the operator
+    /// Port for membership changes by the operator
     #[arg(long, default_value_t = 7072)]
     pub admin_port: u16,
     /// Port of /livez, /readyz, /metrics and /status
     #[arg(long, default_value_t = 7073)]
     pub health_port: u16,
-    /// File of lines `IP NAME`, looked at before DNS and read again when it changes
+    /// Hosts file with `IP NAME` lines; checked before DNS and reloaded when it changes
     #[arg(long)]
     pub hosts_file: Option<PathBuf>,
-    /// Folder with tls.crt, tls.key and ca.crt: turns TLS on; read again when they change
+    /// Directory with tls.crt, tls.key and ca.crt; enables TLS and is reloaded when the files change
     #[arg(long)]
     pub tls_dir: Option<PathBuf>,
 
-    /// Hosts, beside the member's own names, by which clients without TLS may call it: name,*.name,...
+    /// Host names accepted without TLS, in addition to the member's own: name,*.name,...
     #[arg(long, default_value = "")]
     pub allowed_hosts: Patterns,
     /// Origins whose web pages may write: https://name,...
     #[arg(long, default_value = "")]
     pub allowed_origins: Patterns,
 
-    /// Without a leader for this long (to twice as long, at random) a member stands for election
+    /// Time in milliseconds without a leader before a member starts an election; randomized up to twice this value
     #[arg(long, default_value_t = limits::ELECTION_TIMEOUT_MS.default as u64)]
     pub election_timeout_ms: u64,
-    /// How often the leader says that it is there
+    /// Time in milliseconds between the leader's heartbeats
     #[arg(long, default_value_t = limits::HEARTBEAT_INTERVAL_MS.default as u64)]
     pub heartbeat_interval_ms: u64,
-    /// The log is cut after so many entries
+    /// Number of entries that triggers log compaction
     #[arg(long, default_value_t = limits::COMPACT_AFTER_ENTRIES.default as u64)]
     pub compact_after_entries: u64,
-    /// The log is cut after so many bytes
+    /// Log size in bytes that triggers log compaction
     #[arg(long, default_value_t = limits::COMPACT_AFTER_BYTES.default as u64)]
     pub compact_after_bytes: u64,
-    /// So many entries stay when the log is cut, for members that lag a little
+    /// Number of entries kept after compaction, so that slow followers can catch up without a snapshot
     #[arg(long, default_value_t = limits::KEEP_ENTRIES.default as u64)]
     pub keep_entries: u64,
-    /// A member that is further behind than this is not ready
+    /// Number of entries by which a member may lag and still be ready
     #[arg(long, default_value_t = limits::LAG_BOUND_ENTRIES.default as u64)]
     pub lag_bound_entries: u64,
-    /// With less free space than this on the data folder's disk, client writes are refused
+    /// Free disk space in bytes below which client writes are refused
     #[arg(long, default_value_t = limits::FREE_SPACE_RESERVE_BYTES.default as u64)]
     pub free_space_reserve_bytes: u64,
 
-    /// Longest key
+    /// Maximum size of a key in bytes
     #[arg(long, default_value_t = limits::MAX_KEY_BYTES.default as usize)]
     pub max_key_bytes: usize,
-    /// Longest value
+    /// Maximum size of a value in bytes
     #[arg(long, default_value_t = limits::MAX_VALUE_BYTES.default as usize)]
     pub max_value_bytes: usize,
-    /// Conditions and operations of a batch, each
+    /// Maximum number of conditions, and of operations, in a batch
     #[arg(long, default_value_t = limits::MAX_BATCH_OPERATIONS.default as usize)]
     pub max_batch_operations: usize,
-    /// Longest body of a batch
+    /// Maximum size of a batch request in bytes
     #[arg(long, default_value_t = limits::MAX_BATCH_BYTES.default as usize)]
     pub max_batch_bytes: usize,
-    /// Most entries of a page
+    /// Maximum number of entries in a page
     #[arg(long, default_value_t = limits::MAX_PAGE_ENTRIES.default as usize)]
     pub max_page_entries: usize,
-    /// Bytes of requests that may wait
+    /// Maximum total size of in-flight requests in bytes
     #[arg(long, default_value_t = limits::MAX_PENDING_BYTES.default as usize)]
     pub max_pending_bytes: usize,
-    /// Requests that may wait
+    /// Maximum number of in-flight requests
     #[arg(long, default_value_t = limits::MAX_PENDING_REQUESTS.default as usize)]
     pub max_pending_requests: usize,
-    /// Connections of clients at a time
+    /// Maximum number of client connections
     #[arg(long, default_value_t = limits::MAX_CONNECTIONS.default as usize)]
     pub max_connections: usize,
-    /// Sessions at a time
+    /// Maximum number of open sessions
     #[arg(long, default_value_t = limits::MAX_SESSIONS.default as usize)]
     pub max_sessions: usize,
-    /// A session that does not say how long lives so long after its last write
+    /// Default time in milliseconds that a session lives after its last write
     #[arg(long, default_value_t = limits::SESSION_LIFETIME_MS.default as u64)]
     pub session_lifetime_ms: u64,
-    /// After this a request is answered, whatever is known of it by then
+    /// Time in milliseconds after which a request fails; the outcome of a write is then unknown
     #[arg(long, default_value_t = limits::REQUEST_TIMEOUT_MS.default as u64)]
     pub request_timeout_ms: u64,
-    /// After SIGTERM, requests under way have so long to end
+    /// Time in milliseconds that in-flight requests get to finish after SIGTERM
     #[arg(long, default_value_t = 10_000)]
     pub drain_timeout_ms: u64,
 
-    /// Look of the log lines
+    /// Log format
     #[arg(long, value_enum, default_value_t = LogFormat::Human)]
     pub log_format: LogFormat,
-    /// What is logged, in the words of tracing's EnvFilter
+    /// Log filter in tracing's EnvFilter syntax, such as info,quorate_group=debug
     #[arg(long, default_value = "info")]
     pub log_filter: LogFilter,
 }
@@ -130,13 +130,13 @@ impl MemberSettings {
         SocketAddr::new(self.bind_address, port)
     }
 
-    /// Bytes of commands that may wait: the largest body that is let in becomes a command that is let in.
+    /// The group's limit on pending command bytes. It leaves room for the largest admitted body plus its key and encoding.
     pub fn max_pending_command_bytes(&self) -> usize {
         self.max_pending_bytes
             .saturating_add(self.max_key_bytes + COMMAND_OVERHEAD_BYTES)
     }
 
-    /// Who may call a listener: without TLS by the member's own names, which no web page has.
+    /// The accepted hosts and origins. Without TLS, only the member's own names and `allowed_hosts` are accepted.
     pub fn callers(&self) -> Callers {
         let origins = self.allowed_origins.clone();
         if self.tls_dir.is_some() {
@@ -146,12 +146,12 @@ impl MemberSettings {
         Callers::of(names, self.allowed_hosts.clone(), origins)
     }
 
-    /// After this a request is answered.
+    /// The request timeout.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.request_timeout_ms)
     }
 
-    /// Requests under way have so long to end.
+    /// How long in-flight requests get to finish at shutdown.
     pub fn drain_timeout(&self) -> Duration {
         Duration::from_millis(self.drain_timeout_ms)
     }
@@ -180,10 +180,10 @@ impl Settings for MemberSettings {
     }
 }
 
-/// How long a session may be asked to live, in milliseconds.
+/// The session lifetimes that a client may request, in milliseconds.
 pub const SESSION_LIFETIMES_MS: std::ops::RangeInclusive<u64> = limits::SESSION_LIFETIME_MS.range();
 
-/// What a key and encoding add to a request's body, at most.
+/// An upper bound on what encoding adds to a request's body.
 const COMMAND_OVERHEAD_BYTES: usize = 64 << 10;
 
 #[cfg(test)]

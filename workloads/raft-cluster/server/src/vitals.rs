@@ -1,4 +1,4 @@
-//! What the member tells of itself, and what only a build for tests adds to it.
+//! The member's status and readiness, with the override that test builds use.
 
 use quorate_group::GroupVitals;
 use quorate_node::health::Vitals;
@@ -6,11 +6,11 @@ use quorate_wire::MemberStatus;
 
 use crate::build::Build;
 
-/// The member as the health listener sees it.
+/// The status source of the health listener.
 pub struct MemberVitals {
-    /// As its group has it.
+    /// The Raft group's status.
     pub vitals: GroupVitals,
-    /// Of which build it is.
+    /// The build, which may force unreadiness.
     pub build: Build,
 }
 

@@ -1,4 +1,4 @@
-//! The builds that run, join and lead, and serve clients badly: only what they answer tells.
+//! Faulty builds that join and lead normally, and show their fault only through errors, latency or memory use.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -9,30 +9,30 @@ use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 
-/// Longer than an answer may take by default.
+/// Longer than the default latency objective.
 const DELAY: Duration = Duration::from_millis(200);
 
-/// One of five requests is answered with an error.
+/// Fails one request in five.
 pub fn err(routes: Router) -> Router {
     routes.layer(from_fn(one_of_five))
 }
 
-/// Every answer comes late.
+/// Delays every response.
 pub fn delay(routes: Router) -> Router {
     routes.layer(from_fn(late))
 }
 
-/// So much memory is lost at a time, until the process has more than 90 % of the 512 MiB that tests give it: with all of them it
-/// would be ended, and be one that crashes.
+/// Leaked per step, up to just over 90 % of the tests' 512 MiB limit. At 100 % the process would be killed, which is another
+/// kind of fault.
 const LEAK: usize = 8 << 20;
 const MOST: usize = 472 << 20;
 const EVERY: Duration = Duration::from_millis(100);
 
-/// Every answer is right and in time, while the process takes more and more memory.
+/// Serves normally while leaking memory.
 pub fn leak(routes: Router) -> Router {
     std::thread::spawn(|| {
         while resident().is_some_and(|bytes| bytes < MOST) {
-            // Written to, or it would not be taken.
+            // Non-zero, so that the pages become resident.
             std::mem::forget(std::hint::black_box(vec![1_u8; LEAK]));
             std::thread::sleep(EVERY);
         }

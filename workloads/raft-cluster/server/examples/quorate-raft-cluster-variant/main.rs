@@ -1,5 +1,5 @@
-//! Another build of the member, for tests: a next version to upgrade to, broken ones that an upgrade must stop at, and
-//! one that does not sync, so that the test of lost power can show that it would notice.
+//! Variant builds of the member for tests: a next version to upgrade to, broken versions that a rollout must stop at, and one
+//! without fsync, to show that the power-loss test detects lost writes.
 
 mod answers;
 mod no_sync;
@@ -20,7 +20,7 @@ fn main() -> ExitCode {
     };
     let broken = Build {
         version: "0.3.0",
-        // Had a group been raised to it, there would be no way back.
+        // A group that was raised to this level could not be rolled back.
         feature_level: 3,
         ..Build::default()
     };
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
     })
 }
 
-/// Which one it is: as its image says, or else the name of the folder that it was copied to.
+/// The variant's name: `BROKEN_BUILD` from the image, or else the name of the binary's directory.
 fn told() -> String {
     let image = std::env::var("BROKEN_BUILD").ok();
     let program = || std::env::current_exe().ok();

@@ -1,4 +1,4 @@
-//! The build that does not sync, so that a test can show that it would notice.
+//! A disk that skips fsync, to show that the power-loss test detects lost writes.
 
 use std::io;
 use std::path::Path;
@@ -40,8 +40,7 @@ impl FileSystem for NoSync {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        // The names stay durable: the test is about what was written, and a member without its files would be
-        // noticed at once.
+        // Directories are still synced: the test is about file contents, and missing files would be noticed at once.
         self.0.sync_dir(path)
     }
 

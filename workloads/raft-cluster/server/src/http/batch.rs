@@ -1,4 +1,4 @@
-//! `POST /kv:batch`: conditions and writes, all or nothing, with one revision.
+//! `POST /kv:batch`: an atomic transaction of conditions and writes, with one revision.
 
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ struct BatchAnswer {
     results: Vec<ResultBody>,
 }
 
-/// What an operation found: whether the key existed, and at which revision it was last changed before.
+/// The result of one operation: whether the key existed, and its previous revision.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ResultBody {
@@ -125,7 +125,7 @@ pub async fn batch<G: GroupAccess>(
         .into_response())
 }
 
-/// Reads a batch; whatever is wrong is named by its place in the body.
+/// Parses and validates a batch. An error names the offending field.
 fn command(bytes: &[u8], settings: &MemberSettings) -> Result<Command, Refusal> {
     let body: BatchBody = object(bytes)?;
     for (field, length) in [

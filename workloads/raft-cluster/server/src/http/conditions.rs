@@ -10,7 +10,7 @@ pub fn tag(revision: u64) -> String {
     format!("\"{revision}\"")
 }
 
-/// The revision that it is the tag of. Only what [`tag`] writes: `"07"` is another tag than `"7"`, and no key has it.
+/// The revision in an entity tag. Only the exact form that [`tag`] writes counts: `"07"` is not `"7"`.
 fn revision(told: &Tag) -> Option<u64> {
     let revision = told.opaque.trim_matches('"').parse().ok()?;
     (tag(revision) == told.opaque).then_some(revision)
@@ -39,16 +39,16 @@ pub fn of_write(headers: &HeaderMap) -> Result<Vec<(&'static str, Expect)>, Refu
     Ok(conditions)
 }
 
-/// The revision that a write is to change. A write has one condition for each key, so a list is refused; so is a tag that
-/// no key can have, since it is the client's mistake and no other's write.
+/// The revision that a write expects. A write has one condition per key, so a list is rejected. A tag that no key can have is
+/// rejected too: it is a client error, not a conflict.
 fn only_strong(tags: &[Tag]) -> Result<u64, Refusal> {
     let why = match tags {
-        [tag] if tag.is_weak => "A weak tag is no condition of a write.",
+        [tag] if tag.is_weak => "A write cannot use a weak tag.",
         [tag] => match revision(tag) {
             Some(revision) => return Ok(revision),
-            None => "It is no entity tag of this service.",
+            None => "It is not an entity tag of this service.",
         },
-        _ => "A list of tags is no condition of a write.",
+        _ => "A write cannot use a list of tags.",
     };
     Err(refusal(&IF_MATCH, why))
 }
@@ -85,7 +85,7 @@ mod tests {
                 &[("if-none-match", "*"), ("if-match", "\"7\"")],
                 &[Expect::Revision(7), Expect::Missing],
             ),
-            // A revision that no key has: the condition never holds, and is no request for a missing key.
+            // No key has revision 0, so this never holds. It does not mean "missing".
             (&[("if-match", "\"0\"")], &[Expect::Revision(0)]),
         ];
         for (given, expected) in table {

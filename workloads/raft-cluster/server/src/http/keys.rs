@@ -1,4 +1,4 @@
-//! One key: PUT, GET (HEAD), DELETE.
+//! Handlers for one key: PUT, GET, HEAD and DELETE.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use super::{Api, REVISION, read, session};
 
 type Answer = Result<Response, Refusal>;
 
-/// What stands before a key in a path.
+/// The path prefix before a key.
 const KEYS: &str = "/kv/";
 
 /// `PUT /kv/{key}`
@@ -76,7 +76,7 @@ pub async fn delete<G: GroupAccess>(
     Ok((done.status, [(REVISION, done.revision.to_string())]).into_response())
 }
 
-/// `GET /kv/{key}`; axum makes HEAD of it.
+/// `GET /kv/{key}`. axum derives HEAD from it.
 pub async fn get<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
@@ -92,7 +92,7 @@ pub async fn get<G: GroupAccess>(
         })
         .await?;
     let (revision, record) = read.value;
-    // A refusal tells of the same state, so of a stale one it says how old that may be, as an answer does.
+    // An error reflects the same state as a value would, so it carries the staleness header too.
     let refused = |age: HeaderMap, why: Refusal| (age, why).into_response();
     let Some(record) = record else {
         return Ok(refused(read.age, no_such_key()));
@@ -135,7 +135,7 @@ fn conditions_of(
 }
 
 impl<G: GroupAccess> Api<G> {
-    /// Has a command applied once.
+    /// Proposes a command and maps the reply. With a session, it is applied at most once.
     pub(super) async fn write(
         &self,
         asked: &Asked,

@@ -1,4 +1,4 @@
-//! From the group's reply to the HTTP answer: one pure place for the whole table.
+//! Maps the group's replies to HTTP statuses and errors. All functions are pure.
 
 use http::StatusCode;
 use quorate_group::problems::{read_timed_out, refused};
@@ -8,29 +8,29 @@ use quorate_raft_cluster_core::{Answer, Failed, OperationResult, Verdict};
 
 use super::problems::{condition_failed, no_such_key, outcome_unknown};
 
-/// Which write was asked for.
+/// The kind of write request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Asked {
-    /// PUT; the names of the headers that its conditions come from.
+    /// PUT, with the header name of each condition.
     Put(Vec<&'static str>),
-    /// DELETE; likewise.
+    /// DELETE, with the header name of each condition.
     Delete(Vec<&'static str>),
     /// A batch.
     Batch,
 }
 
-/// A write that was done.
+/// A successful write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done {
     /// 200, 201 or 204.
     pub status: StatusCode,
     /// The write's revision.
     pub revision: u64,
-    /// What each operation found.
+    /// The result of each operation.
     pub results: Vec<OperationResult>,
 }
 
-/// The answer to a write.
+/// Maps the reply to a write.
 pub fn of_write(asked: &Asked, reply: Reply, leader: Option<String>) -> Result<Done, Refusal> {
     match reply {
         Reply::Outcome {
@@ -43,7 +43,7 @@ pub fn of_write(asked: &Asked, reply: Reply, leader: Option<String>) -> Result<D
         }
         Reply::Outcome { outcome, .. } => Err(of_session(outcome)),
         Reply::Refused(why) => Err(refused(why, leader)),
-        // What does not fit is a fault in this program: of the write it says nothing.
+        // The other replies would be a bug, and say nothing about the write's outcome.
         Reply::Unknown
         | Reply::Ready
         | Reply::Stale { .. }
@@ -91,7 +91,7 @@ fn failed_condition(asked: &Asked, failed: &Failed) -> Refusal {
     condition_failed(&what, failed.found)
 }
 
-/// The session stood in the way, or the outcome is not one of a write.
+/// Maps session errors, and outcomes that a write cannot have.
 fn of_session(outcome: Outcome) -> Refusal {
     match outcome {
         Outcome::SessionGone => session_gone(
@@ -121,7 +121,7 @@ fn session_gone(detail: &str) -> Refusal {
     Refusal::new(StatusCode::GONE, "session-gone", "No such session", detail)
 }
 
-/// The answer to the opening of a session: its id and lifetime in milliseconds.
+/// Maps the reply to opening a session. Returns its ID and its lifetime in milliseconds.
 pub fn of_open(reply: Reply, leader: Option<String>) -> Result<(u64, u64), Refusal> {
     match reply {
         Reply::Outcome {
@@ -134,12 +134,12 @@ pub fn of_open(reply: Reply, leader: Option<String>) -> Result<(u64, u64), Refus
         } => Ok((session, lifetime_ms)),
         Reply::Outcome { outcome, .. } => Err(of_session(outcome)),
         Reply::Refused(why) => Err(refused(why, leader)),
-        // An open session that nobody knows of expires by itself, but whether there is one is not known.
+        // The session may have been opened. If so, it will expire unused.
         _ => Err(outcome_unknown()),
     }
 }
 
-/// The answer to the closing of a session.
+/// Maps the reply to closing a session.
 pub fn of_close(reply: Reply, leader: Option<String>) -> Result<(), Refusal> {
     match reply {
         Reply::Outcome {

@@ -1,4 +1,4 @@
-//! `GET /kv`: keys in order, a page at a time. Each page is a read of its own.
+//! `GET /kv`: paginated range reads in key order. Each page is a separate read.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use serde::Serialize;
 use super::read::{CONSISTENCY, Consistency};
 use super::{Api, REVISION};
 
-/// Entries of a page that does not say how many.
+/// The page size if `limit` is not given.
 const DEFAULT_LIMIT: usize = 100;
 /// Bytes of keys and values after which a page ends early.
 const MAX_PAGE_BYTES: usize = 4 << 20;

@@ -1,5 +1,4 @@
-//! The refusals of this API alone; others are every API's ([`quorate_node::http::problem`]) or any group's
-//! ([`quorate_group::problems`]).
+//! The errors specific to this API. Shared ones are in [`quorate_node::http::problem`] and [`quorate_group::problems`].
 
 use http::StatusCode;
 use quorate_node::http::problem::Refusal;
@@ -22,7 +21,7 @@ pub fn condition_failed(what: &str, found: u64) -> Refusal {
         format!("the key was last changed at revision {found}")
     };
     let detail = format!(
-        "{what} does not hold: {found}. Nothing was changed. Read it again and decide anew."
+        "{what} does not hold: {found}. Nothing was changed. Read the key again before you retry."
     );
     Refusal::new(
         StatusCode::PRECONDITION_FAILED,

@@ -15,21 +15,21 @@ use quorate_store::{Read, StateError};
 use super::{Api, MAX_AGE, outcome};
 use crate::GROUP;
 
-/// The parameter that chooses.
+/// The query parameter that selects the consistency.
 pub const CONSISTENCY: &str = "consistency";
 
-/// What a read may miss.
+/// The consistency of a read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// Nothing that was acknowledged before it began.
+    /// Sees every write that was acknowledged before the read began.
     #[default]
     Linearizable,
-    /// What the answer's `Quorate-Max-Age-Ms` says.
+    /// May lag by the response's `Quorate-Max-Age-Ms` (like etcd's serializable read).
     Stale,
 }
 
 impl Consistency {
-    /// As asked.
+    /// Parses the `consistency` parameter.
     pub fn of(parameters: &Parameters) -> Result<Self, Refusal> {
         match parameters.word(CONSISTENCY) {
             None | Some(b"linearizable") => Ok(Self::Linearizable),
@@ -39,17 +39,16 @@ impl Consistency {
     }
 }
 
-/// What was read.
+/// The result of a read.
 pub struct Seen<T> {
     /// The value.
     pub value: T,
-    /// The header that bounds its age, of a stale read.
+    /// For a stale read, the header that bounds its staleness.
     pub age: HeaderMap,
 }
 
 impl<G: GroupAccess> Api<G> {
-    /// Reads from a frozen view of the state, as fresh as asked. A point read is a look-up in memory more often than
-    /// not, so it is done here and not on another thread.
+    /// A point read from a snapshot at the given consistency. It usually hits memory, so it runs on the calling thread.
     pub(super) async fn read<T>(
         &self,
         held: &Held,
@@ -62,8 +61,8 @@ impl<G: GroupAccess> Api<G> {
         Ok(self.seen(value, sent))
     }
 
-    /// As [`Api::read`], for a read of many keys. It is done on a thread on which nobody waits, and few at a time: what it
-    /// passes over may be much, and the group's heartbeats and its state need the processors too.
+    /// Like [`Api::read`], for a range scan. Scans run on blocking threads and few at a time: one may skip much data, and Raft's
+    /// heartbeats and apply loop need the processors too.
     pub(super) async fn walk<T: Send + 'static>(
         &self,
         held: &Held,
@@ -77,7 +76,7 @@ impl<G: GroupAccess> Api<G> {
         let sent = self.confirm(consistency).await?;
         let view = self.view()?;
         let walked = tokio::task::spawn_blocking(move || {
-            // With the thread, whatever becomes of who asked.
+            // Hold the permit until the scan ends, even if the request is cancelled.
             let _turn = turn;
             read(&View::new(&*view, GROUP))
         });
@@ -91,7 +90,7 @@ impl<G: GroupAccess> Api<G> {
             .admit(held, &HeaderMap::new(), 0, "body", "a read's")
     }
 
-    /// Waits until this member's state is as fresh as asked; of a stale read when the question was sent that bounds its age.
+    /// Waits until the local state is fresh enough (ReadIndex). For a stale read, returns the time that its age counts from.
     async fn confirm(&self, consistency: Consistency) -> Result<Option<Duration>, Refusal> {
         match consistency {
             Consistency::Linearizable => {
@@ -116,7 +115,7 @@ impl<G: GroupAccess> Api<G> {
         Seen { value, age }
     }
 
-    /// Reads from a frozen view of the state as it is.
+    /// Reads from a snapshot of the local state, without a read barrier.
     pub(super) fn look<T>(
         &self,
         read: impl FnOnce(&View<'_>) -> Result<T, StateError>,

@@ -3,12 +3,12 @@
 use http::HeaderMap;
 use quorate_node::http::problem::{Refusal, bad_request};
 
-/// Which session a write belongs to.
+/// The header with the session ID.
 pub const SESSION: &str = "quorate-session";
-/// Its number in the session.
+/// The header with the write's sequence number.
 pub const SEQUENCE: &str = "quorate-seq";
 
-/// The session and the number of a write; both headers or none.
+/// Parses the session ID and sequence number of a write. It needs both headers or neither.
 pub fn of_write(headers: &HeaderMap) -> Result<Option<(u64, u64)>, Refusal> {
     match (number(headers, SESSION)?, number(headers, SEQUENCE)?) {
         (None, None) => Ok(None),
@@ -29,7 +29,7 @@ pub fn id(text: &str) -> Result<u64, Refusal> {
     decimal(text).ok_or_else(|| {
         bad_request(
             "session",
-            "It is no session id: POST /sessions gives one, a decimal number.",
+            "It is not a session id: POST /sessions gives one, a decimal number.",
         )
     })
 }

@@ -1,4 +1,4 @@
-//! `POST /sessions`, `DELETE /sessions/{id}`.
+//! Handlers for client sessions: `POST /sessions` and `DELETE /sessions/{id}`.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use super::{Api, REVISION, outcome, session};
 use crate::settings::SESSION_LIFETIMES_MS;
 
-/// A body that says how long a session shall live has at most so many bytes.
+/// The size limit of the body that opens a session.
 const MAX_BODY_BYTES: usize = 1024;
 
 #[derive(Default, Deserialize)]
@@ -29,7 +29,7 @@ struct OpenBody {
     lifetime_ms: Option<u64>,
 }
 
-/// The id is a text: numbers in JSON are not always 64 bits wide.
+/// The ID is a string, because JSON numbers may not hold 64 bits.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct OpenAnswer {
@@ -80,7 +80,7 @@ pub async fn close<G: GroupAccess>(
     held: Held,
 ) -> Result<Response, Refusal> {
     Parameters::of(&uri, &[])?;
-    // What is not UTF-8 is no number either.
+    // A path that is not UTF-8 fails as an invalid ID.
     let session = session::id(&id.map(|Path(id)| id).unwrap_or_default())?;
     let _admitted = api.admission.admit(
         &held,

@@ -1,5 +1,5 @@
-//! Requests over a scripted group: what it is asked, and what is refused before it is asked. What comes of a write
-//! in a real group is tested on the binary (`tests/`).
+//! Tests of the HTTP API against a fake group: which requests reach the group, and which are rejected first. Process tests
+//! cover writes to a real group.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -87,7 +87,7 @@ fn settings() -> MemberSettings {
     }
 }
 
-/// One request; the answer, its body, and what the group was asked.
+/// Sends one request. Returns the response, its body, and the requests that the group received.
 async fn send(
     request: ::http::Request<Body>,
     replies: Vec<Reply>,
@@ -449,7 +449,7 @@ async fn what_is_wrong_is_refused_before_the_group_is_asked() {
     }
 }
 
-/// Requests that are in order.
+/// Valid requests, as a basis for mutation.
 const SOUND: [(&str, &str, &str); 6] = [
     ("GET", "/kv/a?consistency=stale", ""),
     ("GET", "/kv?prefix=a&limit=3", ""),
@@ -489,7 +489,7 @@ proptest! {
             .uri(path)
             .header(header, value)
             .body(Body::from(body.to_vec()));
-        // What is no request at all never gets here.
+        // hyper would reject a request that cannot be built.
         if let Ok(request) = request {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             let (answer, told, _) = runtime.block_on(send(request, vec![]));

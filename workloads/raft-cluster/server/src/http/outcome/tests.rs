@@ -1,4 +1,4 @@
-//! The table of the issue, row by row.
+//! Table tests of the mapping from group replies to HTTP responses.
 
 use bytes::Bytes;
 use quorate_group_core::Refused;
@@ -51,7 +51,7 @@ fn delete() -> Asked {
     Asked::Delete(vec!["if-match"])
 }
 
-/// Status, the end of the problem's type, whether it says when to try again and who leads.
+/// The status, the problem type's suffix, and whether there is a `Retry-After` and a leader.
 fn told(result: Result<Done, Refusal>) -> (u16, String, bool, bool) {
     match result {
         Ok(done) => (done.status.as_u16(), String::new(), false, false),
