@@ -1,15 +1,14 @@
-//! Cuts between members by address: they send from their own loopback addresses, so packet filter rules can part
-//! them. Healed when dropped.
+//! Network partitions with iptables. Each member sends from its own loopback address, so rules on addresses can separate them.
 
 use std::net::IpAddr;
 use std::process::{Command, Output};
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// From which address nothing comes to which.
+/// A directed link, from the first address to the second.
 type Way = (IpAddr, IpAddr);
 
-/// A cut in force.
+/// An active partition. Dropping it heals the network.
 #[derive(Debug, Default)]
 pub struct Cut {
     ways: Vec<Way>,
@@ -19,13 +18,13 @@ impl Cut {
     /// Drops everything between one address and the others, both ways. Needs root and iptables.
     ///
     /// # Errors
-    /// When iptables refuses; then nothing is cut.
+    /// iptables fails. The rules added so far are removed.
     pub fn between(one: IpAddr, others: &[IpAddr]) -> Result<Self> {
         let ways = others.iter();
         Self::of(ways.flat_map(|other| [(one, *other), (*other, one)]))
     }
 
-    /// Drops what the first of each two addresses sends to the second.
+    /// Drops the packets on these directed links.
     ///
     /// # Errors
     /// As [`Cut::between`].
@@ -38,10 +37,10 @@ impl Cut {
         Ok(cut)
     }
 
-    /// What is still in force of a cut between these whose process was killed.
+    /// Adopts the rules on these links that a killed process left behind.
     ///
     /// # Errors
-    /// When iptables does not answer.
+    /// iptables fails.
     pub fn left(ways: impl IntoIterator<Item = Way>) -> Result<Self> {
         let mut cut = Self::default();
         for way in ways {
@@ -52,10 +51,10 @@ impl Cut {
         Ok(cut)
     }
 
-    /// Heals it.
+    /// Removes the rules.
     ///
     /// # Errors
-    /// When iptables refuses.
+    /// iptables fails.
     pub fn heal(mut self) -> Result<()> {
         self.remove()
     }
@@ -73,7 +72,7 @@ impl Drop for Cut {
     fn drop(&mut self) {
         if let Err(error) = self.remove() {
             eprintln!(
-                "a cut could not be healed, remove its rules by hand (iptables -S): {error:#}"
+                "a network partition could not be healed; remove its rules by hand (iptables -S): {error:#}"
             );
         }
     }

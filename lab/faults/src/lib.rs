@@ -1,4 +1,4 @@
-//! What can be done to members that are processes of this machine.
+//! Fault injection for members that run as local processes: signals, network partitions and disk faults.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cut;
@@ -13,7 +13,7 @@ pub use disk::{Ail, Ailing, Disks, Symptom, abandoned};
 /// Sends a signal to a process.
 ///
 /// # Errors
-/// When there is none, or it is somebody else's.
+/// The process does not exist, or belongs to another user.
 pub fn signal(pid: i32, signal: Signal) -> Result<()> {
     let pid = Pid::from_raw(pid).context("0 is no process")?;
     kill_process(pid, signal).with_context(|| format!("cannot send {signal:?} to {pid:?}"))

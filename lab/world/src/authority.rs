@@ -1,4 +1,4 @@
-//! Certificates for tests: authorities, and Secrets with what they signed.
+//! Test certificate authorities, and TLS Secrets issued by them.
 
 use std::sync::LazyLock;
 
@@ -9,19 +9,19 @@ use serde_json::{Value, json};
 #[expect(clippy::unwrap_used, reason = "its parameters are constant")]
 static OF_PROCESS: LazyLock<Authority> = LazyLock::new(|| Authority::new("authority").unwrap());
 
-/// Who signs certificates.
+/// A certificate authority.
 #[derive(Debug)]
 pub struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    /// A new one of this name.
+    /// Creates a self-signed CA with this common name.
     ///
     /// # Errors
-    /// When there is no randomness for its key.
+    /// Key generation fails.
     pub fn new(name: &str) -> Result<Self> {
         let mut params = CertificateParams::new(vec![])?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        // Of one name with those that it signs, OpenSSL would take them for self-signed.
+        // If the CA had the same name as its leaf certificates, OpenSSL would treat those as self-signed.
         params.distinguished_name.push(DnType::CommonName, name);
         Ok(Self(CertifiedIssuer::self_signed(
             params,
@@ -35,11 +35,11 @@ impl Authority {
         self.0.pem()
     }
 
-    /// A Secret of this name in the namespace `default`, with a new certificate for the members of this StatefulSet
-    /// and for their clients, and the authorities that its holder is to trust.
+    /// A Secret in the namespace `default` with a new certificate for the StatefulSet `set` and its client Service. Its
+    /// `ca.crt` holds the `trusted` CAs.
     ///
     /// # Errors
-    /// When a name is none that a certificate can have.
+    /// A name is not valid in a certificate.
     pub fn secret(&self, secret: &str, set: &str, trusted: &[&Self]) -> Result<Value> {
         let names = vec![
             format!("*.{set}-peers.default.svc.cluster.local"),
@@ -55,10 +55,10 @@ impl Authority {
     }
 }
 
-/// A Secret as [`Authority::secret`] makes it, of the one authority of this process.
+/// Like [`Authority::secret`], with one CA shared by the whole process.
 ///
 /// # Errors
-/// When a name is none that a certificate can have.
+/// A name is not valid in a certificate.
 pub fn certificates(secret: &str, set: &str) -> Result<Value> {
     OF_PROCESS.secret(secret, set, &[&OF_PROCESS])
 }

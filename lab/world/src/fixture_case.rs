@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::Up;
 
-/// Against hangs.
+/// A generous timeout that only catches hangs.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
 
 /// A resource in a fixture.

@@ -1,4 +1,4 @@
-//! Real processes under faults: clients that keep a history, a file system that forgets, kills and cuts.
+//! Test harness for real processes under faults: client workloads with checkers, power loss, kills and network partitions.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

@@ -1,4 +1,4 @@
-//! Clients on a resource throughout a test, the windows in which faults are measured, and the judgement of it all.
+//! Runs a client workload throughout a test, measures availability around each fault, and checks the history at the end.
 
 use std::time::{Duration, Instant};
 
@@ -7,29 +7,29 @@ use tokio::runtime::Runtime;
 
 use crate::{AtWork, Workload};
 
-/// So many writes must be acknowledged before the first fault, and after each.
+/// Writes that must be acknowledged before the first fault, and after each.
 const WRITES: usize = 250;
-/// The same in the soak: some ten seconds of them.
+/// The same in a soak run: about ten seconds of writes.
 const WRITES_OF_SOAK: usize = 5_000;
-/// How long a fault lasts in the soak.
+/// How long a fault lasts in a soak run.
 const LASTS: Duration = Duration::from_secs(10);
-/// So many writes are to be acknowledged in it: clients that ask whoever does not answer wait for most of it.
+/// Writes that must be acknowledged during a fault. It is low because clients spend most of that time in timeouts.
 const WHILE_A_FAULT_LASTS: usize = 25;
-/// The deadline against hangs: the longest time without writes.
+/// The longest allowed time without an acknowledged write.
 const WITHOUT_WRITES_MAX: Duration = Duration::from_secs(30);
-/// How often is looked.
+/// How often progress is checked.
 const EVERY: Duration = Duration::from_millis(20);
 
-/// What to expect of a window.
+/// The expected availability during a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expect {
-    /// The resource serves on.
+    /// The resource keeps serving.
     Service,
     /// A total outage: nothing can be acknowledged while it lasts.
     Outage,
 }
 
-/// Whether the tests are to take longer: `make soak` sets `QUORATE_SOAK`.
+/// Whether this is a soak run, in which tests take longer. `make soak` sets `QUORATE_SOAK`.
 #[must_use]
 pub fn soaks() -> bool {
     std::env::var_os("QUORATE_SOAK").is_some()
@@ -43,10 +43,10 @@ pub struct Load {
 }
 
 impl Load {
-    /// Lets clients loose on these base URLs, and waits until a history worth judging has begun.
+    /// Starts the workload on these base URLs, and waits for its first acknowledged writes.
     ///
     /// # Errors
-    /// When they cannot start, or are not served.
+    /// The clients cannot start, or are not served.
     pub fn start(name: &str, endpoints: Vec<String>, workload: impl Workload) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -67,18 +67,18 @@ impl Load {
         self.clients.set_endpoints(endpoints);
     }
 
-    /// Waits until so many writes have been acknowledged from now on that the resource can be said to serve.
+    /// Waits for enough further acknowledged writes to show that the resource is serving.
     ///
     /// # Errors
-    /// When they are not, and nothing was for too long.
+    /// No write is acknowledged for too long.
     pub fn wait_served(&self) -> Result<()> {
         self.wait_acknowledged(if soaks() { WRITES_OF_SOAK } else { WRITES })
     }
 
-    /// Waits until clients are served while a fault lasts; in the soak that is ten seconds at least.
+    /// Waits until clients are served during a fault. A soak run waits at least ten seconds.
     ///
     /// # Errors
-    /// When they are not.
+    /// No write is acknowledged for too long.
     pub fn wait_served_meanwhile(&self) -> Result<()> {
         if soaks() {
             std::thread::sleep(LASTS);
@@ -86,10 +86,10 @@ impl Load {
         self.wait_acknowledged(WHILE_A_FAULT_LASTS)
     }
 
-    /// Waits for so many acknowledged writes from now on.
+    /// Waits for `wanted` further acknowledged writes.
     ///
     /// # Errors
-    /// When they are not, and nothing was for too long.
+    /// No write is acknowledged for too long.
     pub fn wait_acknowledged(&self, wanted: usize) -> Result<()> {
         let from = self.clients.now();
         let (mut seen, mut last) = (0, Instant::now());
@@ -107,11 +107,11 @@ impl Load {
         Ok(())
     }
 
-    /// One fault: what `inject` does, which returns when it is over, until clients are served again. Prints what they
-    /// saw, and bounds it; returns the longest time without writes.
+    /// Measures one fault. Runs `inject`, which returns when the fault is over, and waits until clients are served again.
+    /// Prints their statistics, and returns the longest time without writes.
     ///
     /// # Errors
-    /// What `inject` returns; or when nothing was acknowledged for too long.
+    /// `inject` fails, or no write is acknowledged for too long.
     pub fn window(
         &self,
         fault: &str,
@@ -135,7 +135,7 @@ impl Load {
         self.clients.now()
     }
 
-    /// Prints what clients saw since then; returns the longest time without writes.
+    /// Prints the clients' statistics since `from`. Returns the longest time without writes.
     pub(crate) fn tell(&self, fault: &str, from: u64) -> Duration {
         let to = self.now();
         let (acknowledged, _) = self.clients.acknowledged(from, to);
@@ -151,10 +151,10 @@ impl Load {
         without
     }
 
-    /// Ends the run: everything is read once more from every member, and the whole history judged.
+    /// Ends the run: reads everything back from every member, and checks the whole history.
     ///
     /// # Errors
-    /// When a member cannot be read, or the verdict is bad.
+    /// A member cannot be read, or the check fails.
     pub fn finish(self, endpoints: &[String]) -> Result<()> {
         let verdict = self.clients.judge(endpoints, &self.runtime)?;
         println!("{}: {verdict}", self.name);

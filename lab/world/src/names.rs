@@ -1,13 +1,13 @@
-//! Programs that others wrote, where members are known by names that only a cluster has.
+//! Runs third-party clients with a custom DNS server, so that they can resolve in-cluster names.
 
 use std::net::IpAddr;
 use std::process::Command;
 
-/// The machine's own resolver is left as it is: it is another one that these processes see.
+/// Replaces `resolv.conf` inside a private mount namespace. The host's file is not changed.
 const ASKING: &str = "mount -t tmpfs none /mnt && echo \"nameserver $0\" > /mnt/resolv.conf \
                       && mount --bind /mnt/resolv.conf /etc/resolv.conf && exec \"$@\"";
 
-/// A program that asks this server for names; without one, whomever the machine asks. With one it needs root.
+/// A command that uses `nameserver` for DNS, which needs root. Without one it uses the host's resolver.
 pub(crate) fn program(name: &str, nameserver: Option<IpAddr>) -> Command {
     let Some(nameserver) = nameserver else {
         return Command::new(name);

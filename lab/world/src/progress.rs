@@ -1,9 +1,9 @@
-//! What was acknowledged by when, of clients that count it and keep no history.
+//! A timeline of acknowledged writes, for clients that keep counts instead of a history.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-/// See the module. Times are microseconds since it began.
+/// Samples of the acknowledged write count. Times are microseconds since `begin`.
 #[derive(Debug)]
 pub struct Progress {
     begun: Instant,
@@ -14,12 +14,12 @@ pub struct Progress {
 struct Count {
     at: u64,
     writes: u64,
-    /// How long one that was acknowledged since the last count had been waited for.
+    /// The latency of a write that was acknowledged since the previous sample.
     waited: u64,
 }
 
 impl Progress {
-    /// It begins now.
+    /// Starts the clock.
     #[must_use]
     pub fn begin() -> Arc<Self> {
         Arc::new(Self {
@@ -28,12 +28,12 @@ impl Progress {
         })
     }
 
-    /// The time.
+    /// The current time.
     pub fn now(&self) -> u64 {
         self.begun.elapsed().as_micros() as u64
     }
 
-    /// So many writes are acknowledged by now. One of those that are new had been waited for for so long, where clients know that.
+    /// Records the total of acknowledged writes. `waited` is the latency of one of the new ones, or 0 if unknown.
     pub fn count(&self, writes: u64, waited: u64) {
         let at = self.now();
         self.counts().push(Count { at, writes, waited });
@@ -49,7 +49,7 @@ impl Progress {
         by(to).saturating_sub(by(from)) as usize
     }
 
-    /// The longest part of this time in which no write was acknowledged, or for which one was waited for.
+    /// The longest gap between acknowledged writes in this interval, or the longest latency if that is greater.
     pub fn longest_without_writes(&self, from: u64, to: u64) -> u64 {
         let counts = self.counts();
         let before = counts.partition_point(|count| count.at <= from);

@@ -1,4 +1,4 @@
-//! A real Prometheus beside a test. Its rules look back for a minute where they would for an hour.
+//! Runs a real Prometheus for a test, with all rule durations shortened 60-fold.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 /// A minute takes a second.
 const HASTE: u64 = 60;
 
-/// Whom it asks.
+/// The file with the scrape targets.
 const TARGETS: &str = "targets.json";
 
 /// A running Prometheus. Stopped when dropped.
@@ -20,7 +20,7 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Asks these members each second (`targets` as in `static_configs`), and follows these rules sixty times as fast.
+    /// Scrapes `targets` (as in `static_configs`) every second, and evaluates `rules` sixty times as fast.
     pub fn start(folder: &Path, address: &str, targets: &Value, rules: Value) -> Result<Self> {
         let configuration = json!({
             "global": { "scrape_interval": "1s", "scrape_timeout": "1s", "evaluation_interval": "1s" },
@@ -47,24 +47,24 @@ impl Prometheus {
         })
     }
 
-    /// Asks these in place of those before, within five seconds.
+    /// Replaces the scrape targets. This takes effect within five seconds.
     pub fn retarget(&self, targets: &Value) -> Result<()> {
         let new = self.folder.join("targets.new");
         std::fs::write(&new, targets.to_string())?;
         Ok(std::fs::rename(new, self.folder.join(TARGETS))?)
     }
 
-    /// What its HTTP API answers.
+    /// Queries its HTTP API.
     pub fn asked(&self, path: &str) -> Result<Value> {
         asked(&self.address, path, &[])
     }
 
-    /// The names of the alerts that wake somebody now.
+    /// The names of the firing alerts with severity `page`.
     pub fn pages(&self) -> Result<Vec<String>> {
         self.firing(&["page"])
     }
 
-    /// The names of those that are told now, with one of these severities.
+    /// The names of the firing alerts with one of these severities.
     pub fn firing(&self, severities: &[&str]) -> Result<Vec<String>> {
         let told = self.asked("alerts")?;
         let told = told["alerts"].as_array().context("alerts")?.iter();
@@ -82,7 +82,7 @@ impl Drop for Prometheus {
     }
 }
 
-/// What the HTTP API of any Prometheus answers, to these parameters.
+/// Queries the HTTP API of any Prometheus, and returns the `data` field.
 pub fn asked(address: &str, path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
     let parameters = parameters.iter();
     let parameters = parameters.map(|(name, value)| format!("{name}={value}"));
@@ -99,7 +99,7 @@ pub fn asked(address: &str, path: &str, parameters: &[(&str, &str)]) -> Result<V
     Ok(answer["data"].take())
 }
 
-/// Rules in which all times are shorter.
+/// Divides every duration in the rules by `SPEEDUP`.
 fn hastened(mut rules: Value) -> Value {
     match &mut rules {
         Value::Object(fields) => {
@@ -123,7 +123,7 @@ fn hastened(mut rules: Value) -> Value {
     rules
 }
 
-/// What stands in brackets in an expression is a time.
+/// Shortens the range selectors of an expression.
 fn ranges(expression: &str) -> String {
     let mut parts = expression.split('[');
     let first = parts.next().unwrap_or_default().to_owned();
@@ -133,7 +133,7 @@ fn ranges(expression: &str) -> String {
     })
 }
 
-/// A time in Prometheus' words; another text stays.
+/// Shortens a Prometheus duration. Other text is returned unchanged.
 fn shorter(time: &str) -> String {
     let units = [("s", 1), ("m", 60), ("h", 3600), ("d", 86400)];
     let seconds = units.into_iter().find_map(|(unit, seconds)| {

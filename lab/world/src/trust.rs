@@ -1,4 +1,4 @@
-//! Whom clients trust: members have names in their certificates, and are reached by their addresses.
+//! TLS settings for test clients, which connect to members by IP address but verify a DNS name.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 
-/// Whom clients trust, and as whom they know the members.
+/// The CAs that clients trust, and the server name that they verify.
 #[derive(Clone, Debug)]
 pub struct Trust {
     /// A file with the authorities' certificates.
@@ -20,10 +20,10 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// The same for curl: its arguments for this base URL, and the URL to ask instead.
+    /// The curl arguments for a base URL, and the URL to request instead.
     ///
     /// # Errors
-    /// When the URL is none of a member with certificates.
+    /// The URL is not `https://HOST:PORT`.
     pub fn of_curl(&self, endpoint: &str) -> Result<([String; 4], String)> {
         let address = endpoint.strip_prefix("https://").context("an https URL")?;
         let (host, port) = address.rsplit_once(':').context("a port")?;
@@ -37,7 +37,7 @@ impl Trust {
     }
 }
 
-/// Connects by TLS where the URL says so. Without trust nobody is trusted.
+/// A connector for HTTP and HTTPS. Without `trust`, no certificate is accepted.
 pub(crate) fn connector(
     tcp: HttpConnector,
     trust: Option<&Trust>,

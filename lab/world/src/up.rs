@@ -1,4 +1,4 @@
-//! A running `quorate up`, as a user has it: started, asked, killed.
+//! Drives a `quorate up` process through the CLI, as a user would.
 
 use std::fs::File;
 use std::net::IpAddr;
@@ -50,7 +50,7 @@ impl Up {
 
     /// Starts it again on the same folder.
     pub fn start_again(&mut self) -> Result<()> {
-        ensure!(self.child.is_none(), "it runs already");
+        ensure!(self.child.is_none(), "quorate up is already running");
         let log = File::options().create(true).append(true).open(&self.log)?;
         let child = Command::new(&self.quorate)
             .arg("up")
@@ -67,7 +67,7 @@ impl Up {
 
     /// Sends it a signal and waits for its end.
     pub fn stop(&mut self, signal: Signal, deadline: Duration) -> Result<ExitStatus> {
-        let mut child = self.child.take().context("it does not run")?;
+        let mut child = self.child.take().context("quorate up is not running")?;
         quorate_faults::signal(child.id() as i32, signal)?;
         let end = Instant::now() + deadline;
         loop {
@@ -85,7 +85,7 @@ impl Up {
         }
     }
 
-    /// Runs `quorate ARGUMENTS` against it and answers its output; an error carries what it said.
+    /// Runs `quorate ARGUMENTS` against it and returns the output. An error includes standard error.
     pub fn run(&self, arguments: &[&str]) -> Result<String> {
         let output = Command::new(&self.quorate)
             .args(arguments)
@@ -141,7 +141,7 @@ impl Up {
             .collect())
     }
 
-    /// Waits until a condition holds; errors of asking are taken as "not yet" and shown at the end.
+    /// Polls until `holds` is true. An error counts as "not yet", and the last one is reported on timeout.
     pub fn wait(
         &self,
         what: &str,
@@ -174,7 +174,7 @@ impl Up {
         })
     }
 
-    /// Waits until processes have ended (a zombie has: its files are closed).
+    /// Waits until the processes have exited. A zombie counts, since its files are closed.
     fn wait_gone(&self, pids: &[i32], deadline: Duration) -> Result<()> {
         self.wait("the killed members are gone", deadline, || {
             Ok(pids.iter().all(
@@ -188,7 +188,7 @@ impl Up {
         })
     }
 
-    /// Waits until every one of these has a new process: before that the status may speak of the old ones.
+    /// Waits until each member has a new process. Until then the status may describe the old ones.
     pub fn wait_restarted(&self, old: &[Member], deadline: Duration) -> Result<()> {
         self.wait("new processes", deadline, || {
             let now = self.members()?;
@@ -200,11 +200,11 @@ impl Up {
         })
     }
 
-    /// Kills all members at once, lets their disk forget, and waits for the next ones. How many bytes had not been synced.
+    /// Simulates a power loss: kills all members, drops unsynced data and waits for the restarts. Returns the unsynced bytes.
     pub fn lose_power(&self, disk: &Forgetful, crash: Crash, deadline: Duration) -> Result<u64> {
         let (up, members) = (self.pid().context("up runs")?, self.members()?);
         let pids: Vec<i32> = members.iter().map(|member| member.pid).collect();
-        // Nobody may start a member again between its death and the loss.
+        // Pause `up`, so that it restarts no member before the data is dropped.
         signal(up, Signal::STOP)?;
         for pid in &pids {
             signal(*pid, Signal::KILL)?;
@@ -216,18 +216,18 @@ impl Up {
         Ok(lost)
     }
 
-    /// Where its output is.
+    /// The path of its log file.
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// Its process, while it runs.
+    /// Its process ID, while it runs.
     pub fn pid(&self) -> Option<i32> {
         self.child.as_ref().map(|c| c.id() as i32)
     }
 }
 
-/// A condition of a resource, if it speaks of the latest generation: its status, its reason and its message.
+/// The status, reason and message of a resource's condition, if it was observed at the latest generation.
 #[must_use]
 pub fn condition<'a>(resource: &'a Value, kind: &str) -> Option<(&'a str, &'a str, &'a str)> {
     let conditions = resource["status"]["conditions"].as_array()?;
@@ -243,7 +243,7 @@ fn is_ready(resource: &Value) -> bool {
     condition(resource, "Ready").is_some_and(|(status, ..)| status == "True")
 }
 
-/// The conditions in a line, to say what was there instead of what was waited for.
+/// The conditions on one line, for error messages.
 fn conditions(resource: &Value) -> String {
     let words = ["Ready", "Progressing", "Degraded"].map(|kind| match condition(resource, kind) {
         Some((status, reason, message)) => format!("{kind}={status} {reason}: {message}"),

@@ -1,29 +1,29 @@
-//! What a kind supplies so that its resources can be tested under faults: clients, and a judge of what they saw.
+//! The traits that a kind implements for fault tests: a client workload and its checker.
 
 use anyhow::Result;
 use tokio::runtime::Runtime;
 
-/// A kind's clients before they start.
+/// A workload that has not started yet.
 pub trait Workload {
-    /// Lets them loose on these base URLs, each with an operation under way all the time.
+    /// Starts the clients on these base URLs. Each always has an operation in flight.
     ///
     /// # Errors
     /// When they cannot start.
     fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn AtWork>>;
 }
 
-/// A kind's clients at work, and what they have seen so far. Times are microseconds since they started.
+/// A running workload. Times are microseconds since it started.
 pub trait AtWork: Send + Sync {
     /// Sends later operations to these base URLs.
     fn set_endpoints(&self, endpoints: Vec<String>);
 
-    /// The time.
+    /// The current time.
     fn now(&self) -> u64;
 
     /// How many operations were acknowledged in this time, and how many of them were writes.
     fn acknowledged(&self, from: u64, to: u64) -> (usize, usize);
 
-    /// How many were refused or not answered in this time; nobody knows of clients that try again by themselves.
+    /// How many operations were refused or timed out in this time. `None` for clients that retry internally.
     fn lost(&self, _from: u64, _to: u64) -> Option<usize> {
         None
     }
@@ -31,10 +31,9 @@ pub trait AtWork: Send + Sync {
     /// The longest part of this time in which no write was acknowledged.
     fn longest_without_writes(&self, from: u64, to: u64) -> u64;
 
-    /// Ends them, reads what is there through each of these base URLs, and judges all of it; answers the verdict in
-    /// words.
+    /// Stops the clients, reads the final state through each base URL, and checks the history. Returns a summary.
     ///
     /// # Errors
-    /// When something cannot be read, or what was promised was not kept; or when the judge would not have noticed.
+    /// A read fails, a guarantee was violated, or the checker fails its self-test.
     fn judge(self: Box<Self>, endpoints: &[String], runtime: &Runtime) -> Result<String>;
 }

@@ -1,4 +1,4 @@
-//! What is wrong with disks, as another process asks for it.
+//! Disk faults, and the control file through which another process injects them.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -7,31 +7,31 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A file that no listing shows. What is written there holds for as long as it is open, however its owner ends.
+/// A hidden file in the mount's root. A fault written to it lasts until the file is closed, even if the writer is killed.
 pub(super) const NAME: &str = ".ails";
 
-/// What is wrong.
+/// A disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ail {
-    /// With what lies in these folders, named from the mounted one.
+    /// The affected folders, relative to the mount point.
     pub folders: Vec<PathBuf>,
-    /// With these operations, as Chaos Mesh calls them (`write`, `fsync`); with all that there are, if none is named.
+    /// The affected operations, by their Chaos Mesh names (`write`, `fsync`). Empty means all.
     pub methods: Vec<String>,
-    /// How it shows.
+    /// What happens to those operations.
     pub symptom: Symptom,
 }
 
-/// How it shows.
+/// The effect of a fault on an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Symptom {
-    /// Each takes so much longer.
+    /// The operation is delayed by this long.
     Slow(Duration),
-    /// Each fails with this number, as 5 for an error of the device.
+    /// The operation fails with this errno, such as 5 for `EIO`.
     Fails(i32),
 }
 
 impl Ail {
-    /// Whether it concerns what is done so to what lies there.
+    /// Whether the fault affects this operation on this path.
     pub(super) fn concerns(&self, path: &Path, method: &str) -> bool {
         let mut folders = self.folders.iter();
         let is_named = self.methods.is_empty() || self.methods.iter().any(|name| name == method);
@@ -39,17 +39,17 @@ impl Ail {
     }
 }
 
-/// An ail in force, until it is dropped.
+/// Keeps a fault active until dropped.
 #[derive(Debug)]
 pub struct Ailing {
     _open: File,
 }
 
 impl Ailing {
-    /// Begins in this folder, which some process has mounted on itself.
+    /// Injects a fault into the file system that some process has mounted at `mounted`.
     ///
     /// # Errors
-    /// When none is (`NotFound`), or the ail is wrong.
+    /// Nothing is mounted there (`NotFound`), or the fault is invalid.
     pub fn begin(mounted: &Path, ail: &Ail) -> io::Result<Self> {
         let mut open = File::options().write(true).open(mounted.join(NAME))?;
         open.write_all(&serde_json::to_vec(ail)?)?;

@@ -1,5 +1,5 @@
-//! Disks that ail. A folder is mounted over itself, so that whatever is done in it passes through here, where it can take long or
-//! fail. What is written lies in the folder as ever, and is there when this is gone.
+//! Disk fault injection. A passthrough FUSE file system is mounted over a folder, and can delay or fail operations in it. Data
+//! goes to the underlying folder and remains there after unmounting.
 
 mod ail;
 mod mount;

@@ -1,4 +1,4 @@
-//! The folder behind FUSE.
+//! The FUSE operations of the passthrough file system.
 
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
@@ -23,12 +23,12 @@ use super::ail::NAME;
 use super::nodes::ROOT;
 use super::shared::{Open, Shared};
 
-/// Processes that were started before have files open beneath this, and change them: nothing is remembered.
+/// No caching: processes that started before the mount still change the underlying files.
 const TTL: Duration = Duration::ZERO;
 const PASSED_ON: FopenFlags = FopenFlags::FOPEN_DIRECT_IO;
-/// So many calls are served at a time.
+/// The number of FUSE worker threads.
 const THREADS: usize = 4;
-/// Of the file that is told what is wrong.
+/// The inode number of the control file.
 const AILS: u64 = u64::MAX;
 
 /// A mounted folder; unmounted when dropped.
@@ -42,7 +42,7 @@ impl Disks {
     /// Mounts this folder on itself. Needs /dev/fuse and root (or fusermount3).
     ///
     /// # Errors
-    /// When it cannot be mounted; then it is as it was.
+    /// The mount fails. The folder is unchanged.
     pub fn mount(folder: &Path) -> io::Result<Self> {
         let served = Served(Arc::new(Shared::new(folder)?));
         let mut config = Config::default();
@@ -66,7 +66,7 @@ impl Drop for Disks {
     }
 }
 
-/// Whoever served this folder was killed: it is what it was before. Answers whether that was so.
+/// Unmounts a folder whose FUSE process was killed. Returns whether it did.
 ///
 /// # Errors
 /// When it cannot be unmounted.
@@ -75,7 +75,7 @@ pub fn abandoned(folder: &Path) -> io::Result<bool> {
         Err(error) if error.kind() == ErrorKind::NotConnected => {}
         _ => return Ok(false),
     }
-    // Lazily: who lives still has files open there.
+    // Unmount lazily, since running processes may still have files open.
     let unmount = Command::new("fusermount3")
         .args(["-u", "-z"])
         .arg(folder)
@@ -114,7 +114,7 @@ fn attributes(number: u64, of: &Metadata) -> FileAttr {
     }
 }
 
-/// Of the file that is told what is wrong.
+/// The attributes of the control file.
 fn attributes_of_ails() -> FileAttr {
     let time = SystemTime::UNIX_EPOCH;
     FileAttr {
@@ -175,7 +175,7 @@ impl Shared {
     }
 }
 
-/// All that there is up to the end of the file: the kernel takes less for the end.
+/// Reads `size` bytes or up to the end of the file. The kernel would take a short read for EOF.
 fn read(file: &File, offset: u64, size: u32) -> io::Result<Vec<u8>> {
     let mut data = vec![0; size as usize];
     let mut filled = 0;
@@ -213,7 +213,7 @@ impl Filesystem for Served {
         }
     }
 
-    /// Times and owners stay as the disk has them: no member sets them.
+    /// Ignores times and owners, which no member sets.
     fn setattr(
         &self,
         _: &Request,
@@ -364,7 +364,7 @@ impl Filesystem for Served {
                 let mut options = File::options();
                 options.read(true).write(true).create(true);
                 options.mode(mode & !umask);
-                // Whoever must be the first is told when another was.
+                // Pass `O_EXCL` through.
                 options.custom_flags(flags & OFlags::EXCL.bits() as i32);
                 let file = options.open(shared.path(parent.0, &name)?)?;
                 let found = shared.found(parent.0, &name)?;
@@ -430,7 +430,7 @@ impl Filesystem for Served {
         });
     }
 
-    /// Whoever closes a file waits for this one, and not for its release.
+    /// Ends a control file's faults here, because `close` waits for flush but not for release.
     fn flush(&self, _: &Request, ino: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         if ino.0 == AILS {
             self.0.close(fh.0);

@@ -1,4 +1,4 @@
-//! The files and folders that the kernel knows by number. Each is held open: under any name it stays the same one.
+//! The inode table. Each file and folder is held open, so it keeps its identity across renames.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -15,12 +15,12 @@ use rustix::io::Errno;
 /// The mounted folder's own number, by FUSE's rules.
 pub(super) const ROOT: u64 = 1;
 
-/// One of them.
+/// A file or folder.
 #[derive(Debug)]
 pub(super) struct Node {
-    /// Good for nothing but to find it.
+    /// An `O_PATH` descriptor.
     file: File,
-    /// What it was called when the kernel asked for it first. Whoever gets another name stays on its volume.
+    /// The path at the first lookup. Renames stay within a volume, so it remains valid for matching faults.
     pub path: PathBuf,
 }
 
@@ -32,7 +32,7 @@ impl Node {
         Ok(Self { file, path })
     }
 
-    /// Where to reach it, for as long as this is held.
+    /// A path to the node that is valid while the node is held.
     pub fn at(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
     }
@@ -48,12 +48,12 @@ pub(super) struct Nodes(Mutex<HashMap<u64, Known>>);
 #[derive(Debug)]
 struct Known {
     node: Arc<Node>,
-    /// How often the kernel was told of it, less what it forgot.
+    /// The kernel's lookup count.
     times: u64,
 }
 
 impl Nodes {
-    /// With this folder as the root: it stays reachable when something is mounted on it.
+    /// Opens `folder` as the root, which keeps it reachable after it is mounted over.
     pub fn new(folder: &Path) -> io::Result<Self> {
         let node = Arc::new(Node::open(folder, PathBuf::new())?);
         let known = Known { node, times: 1 };
@@ -66,7 +66,7 @@ impl Nodes {
         found.ok_or_else(|| Errno::STALE.into())
     }
 
-    /// What is called so in this folder, told to the kernel once more.
+    /// Looks up a name in a folder and increments its lookup count.
     pub fn find(&self, parent: &Node, name: &OsStr) -> io::Result<Metadata> {
         let node = Node::open(&parent.at().join(name), parent.path.join(name))?;
         let metadata = node.metadata()?;

@@ -1,4 +1,4 @@
-//! What the threads that serve a mounted folder share.
+//! State shared by the FUSE threads: open handles and active faults.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -14,13 +14,13 @@ use rustix::io::Errno;
 use super::ail::{Ail, Symptom};
 use super::nodes::Nodes;
 
-/// What a process has open.
+/// An open handle.
 #[derive(Debug)]
 pub(super) enum Open {
     File(Arc<File>),
-    /// What a folder held when it was opened: whoever removes files while reading their names misses none.
+    /// A folder's entries at open time, so that removing files during a listing skips none.
     Folder(Arc<Vec<(u64, FileType, OsString)>>),
-    /// What its owner wants to be wrong.
+    /// The control file, with the faults written through this handle.
     Ails(Vec<Ail>),
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Shared {
 struct Opened {
     all: HashMap<u64, Open>,
     last: u64,
-    /// Most of the time nothing is wrong, and nobody need look.
+    /// The number of active faults. While it is 0, matching is skipped.
     ailing: usize,
 }
 
@@ -50,7 +50,7 @@ impl Shared {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps it, and answers its number.
+    /// Stores a handle and returns its number.
     pub fn keep(&self, open: Open) -> u64 {
         let mut opened = self.opened();
         opened.last += 1;
@@ -80,7 +80,7 @@ impl Shared {
         }
     }
 
-    /// From now on this is wrong too, until whoever says so closes what is open.
+    /// Activates a fault until its control handle is closed.
     pub fn ail(&self, number: u64, text: &[u8]) -> io::Result<()> {
         let ail = serde_json::from_slice(text)?;
         let mut opened = self.opened();
@@ -107,8 +107,8 @@ impl Shared {
         ail.map(|ail| ail.symptom)
     }
 
-    /// Does something to what has this number, as well as its disk can: what takes long does so on a thread of its own, and is in
-    /// nobody's way.
+    /// Runs an operation on an inode, subject to the active faults. A delayed operation gets its own thread, so that it blocks
+    /// no others.
     pub fn act(
         self: &Arc<Self>,
         number: u64,

@@ -1,16 +1,16 @@
-//! Disks that are there and do not work.
+//! Disk faults of the crash file system.
 
 use std::time::Duration;
 
-/// What is wrong with the disk beneath a folder. Reads go on.
+/// A fault on a folder and everything below it. Reads are not affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Whatever changes something waits, as on a frozen file system.
+    /// Writes block, as on a frozen file system.
     Held,
-    /// Whatever changes something takes so much longer.
+    /// Writes are delayed by this long.
     Slow(Duration),
-    /// So many bytes are free, and what is removed gives none back.
+    /// Only this many bytes are free, and deleting files frees none.
     Room(u64),
-    /// Whatever changes something fails.
+    /// Writes fail with `EIO`.
     Broken,
 }

@@ -1,10 +1,10 @@
-//! A file system that keeps in memory what was written and what was synced apart, so that a test can take away
-//! every byte that no fsync covered, as a power failure would.
+//! An in-memory FUSE file system that simulates power loss. It tracks written and synced data separately, so that a test can
+//! drop every byte that no fsync covered.
 //!
-//! What it models: the bytes and the length of files. Names (create, rename, unlink) are durable at once, which
-//! is kinder than a real disk; the simulator's file system is not that kind.
+//! It models file contents and lengths. Directory operations (create, rename, unlink) are durable at once, which is more
+//! forgiving than a real disk. The simulator's file system covers those.
 //!
-//! Beside that a folder's disk can be given a [`Fault`]: it stands still, is slow, full or broken.
+//! A folder can also be given a [`Fault`]: frozen, slow, full or broken.
 
 mod fault;
 mod mount;

@@ -1,4 +1,4 @@
-//! The tree behind FUSE. Files are opened with direct I/O: the kernel must not remember what the tree has lost.
+//! The FUSE operations. Files use direct I/O, so that the page cache cannot keep data that a crash dropped.
 
 use std::ffi::OsStr;
 use std::io;
@@ -20,7 +20,7 @@ use super::tree::{Crash, ROOT, Tree};
 const TTL: Duration = Duration::ZERO;
 const BLOCK: u64 = 4096;
 
-/// A mounted file system that forgets; unmounted when dropped.
+/// A mounted crash file system. Unmounted when dropped.
 pub struct Forgetful {
     tree: Arc<Shared>,
     session: Option<BackgroundSession>,
@@ -30,7 +30,7 @@ pub struct Forgetful {
 struct Served(Arc<Shared>);
 
 impl Forgetful {
-    /// Mounts an empty one of so many bytes on a folder. Needs /dev/fuse and root (or fusermount3).
+    /// Mounts an empty file system of `capacity` bytes. Needs /dev/fuse and root (or fusermount3).
     pub fn mount(mountpoint: &Path, capacity: u64) -> io::Result<Self> {
         std::fs::create_dir_all(mountpoint)?;
         let tree = Arc::new(Shared::new(Tree::new(capacity)));
@@ -51,7 +51,7 @@ impl Forgetful {
         })
     }
 
-    /// Takes away every byte that no fsync covered; answers how many those were. Let no process have files open.
+    /// Simulates a power loss. Returns the number of unsynced bytes. No process may have files open.
     pub fn crash(&self, crash: Crash) -> u64 {
         self.tree.lock().crash(crash)
     }
@@ -67,7 +67,7 @@ impl Forgetful {
         tree.capacity.saturating_sub(tree.available())
     }
 
-    /// Gives the disk beneath a folder a fault, until [`Forgetful::mend`].
+    /// Injects a fault on a folder, until [`CrashFs::heal`].
     pub fn ail(&self, folder: &Path, fault: Fault) -> io::Result<()> {
         let mut tree = self.tree.lock();
         let number = folder
@@ -77,7 +77,7 @@ impl Forgetful {
         Ok(())
     }
 
-    /// Ends all faults: what was held back is done now.
+    /// Ends all faults and resumes blocked operations.
     pub fn mend(&self) {
         self.tree.mend();
     }

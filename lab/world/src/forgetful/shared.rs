@@ -1,4 +1,4 @@
-//! The tree as several threads use it: what a fault holds back waits on one of its own.
+//! Thread-safe access to the tree. An operation that a fault delays waits on its own thread.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::fault::Fault;
 use super::tree::Tree;
 
-/// The tree, and who waits for the end of a fault.
+/// The tree, and a condition variable that signals the end of faults.
 pub(super) struct Shared {
     tree: Mutex<Tree>,
     mended: Condvar,
@@ -29,8 +29,8 @@ impl Shared {
         self.mended.notify_all();
     }
 
-    /// Changes what is at `number`: now, or on a thread of its own when the fault there lets it. One thread serves the
-    /// whole file system, and must wait for nobody.
+    /// Applies a change to inode `number`, at once or on a new thread when its fault allows. The single FUSE thread must never
+    /// block.
     pub(super) fn change(
         self: &Arc<Self>,
         number: u64,

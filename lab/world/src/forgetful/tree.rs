@@ -1,4 +1,4 @@
-//! The files: a pure model, one method per operation.
+//! The in-memory file tree: a pure model with one method per operation.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -85,7 +85,7 @@ struct Slot {
     inode: Inode,
     /// The folder that it was made in, or moved to.
     parent: u64,
-    /// Names that lead here, and open handles: at zero of both it is gone.
+    /// The link count and the open handles. The inode is freed when both are zero.
     names: u32,
     handles: u32,
 }
@@ -98,7 +98,7 @@ pub(super) struct Tree {
     /// Bytes that may be held in all.
     pub(super) capacity: u64,
     used: u64,
-    /// What is wrong below these folders.
+    /// The active faults, by folder.
     faults: BTreeMap<u64, Fault>,
 }
 
@@ -131,7 +131,7 @@ impl Tree {
         }
     }
 
-    /// What is wrong at `number`, and with which folder.
+    /// The fault that applies to `number`, and the folder that has it.
     pub(super) fn fault(&self, mut number: u64) -> Option<(u64, Fault)> {
         if self.faults.is_empty() {
             return None;
@@ -359,7 +359,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Takes away what was not synced; answers how many bytes that may have been.
+    /// Drops unsynced data. Returns an upper bound on the bytes lost.
     pub(super) fn crash(&mut self, crash: Crash) -> u64 {
         let mut rng = fastrand::Rng::with_seed(if let Crash::Tear(seed) = crash {
             seed

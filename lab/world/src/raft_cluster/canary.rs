@@ -1,4 +1,4 @@
-//! Bad builds that are taken back and a good one that goes through, while the operator is killed: the same on both hosts.
+//! Canary rollout scenario for both hosts: bad builds are rolled back and a good one is promoted, while the operator is killed.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 
 use crate::{Load, condition};
 
-/// Against hangs: what does not come up is waited for for a minute.
+/// Only catches hangs. The operator itself waits a minute for a pod that does not start.
 const DEADLINE: Duration = Duration::from_secs(240);
 const EVERY: Duration = Duration::from_millis(250);
 
-/// The build that does, as `cargo xtask variants` calls it.
+/// The working build, as `cargo xtask variants` names it.
 pub const GOOD: &str = "next";
 
-/// Those that do not, each with words by which the status says why.
+/// The faulty builds, each with text that the rollback message must contain.
 pub const BAD: [(&str, &str); 5] = [
     ("errs", "requests fail"),
     ("slow", "requests take"),
@@ -32,7 +32,7 @@ pub fn image(build: &str) -> String {
 
 /// A resource on a host that has the images.
 pub trait Site {
-    /// As it is now.
+    /// The resource as it is now.
     fn resource(&self) -> Result<Value>;
 
     /// Its pods, as a list.
@@ -41,7 +41,7 @@ pub trait Site {
     /// Sets these fields of its spec.
     fn ask_for(&mut self, spec: &Value) -> Result<()>;
 
-    /// By SIGKILL; another one comes.
+    /// Kills the operator with SIGKILL. It is then restarted.
     fn kill_operator(&mut self) -> Result<()>;
 }
 
@@ -50,9 +50,9 @@ pub trait Site {
 pub enum Moment {
     /// A pod has the build.
     Begun,
-    /// It is analysed, or was seen not to come up.
+    /// The canary is being analysed, or was seen to be unhealthy.
     Judged,
-    /// It is written down what came of that.
+    /// The verdict is recorded in the status.
     Decided,
 }
 
@@ -72,9 +72,9 @@ impl Moment {
     }
 }
 
-/// Builds are given to a resource that has clients.
+/// Rolls builds out to a resource under client load.
 pub struct Canary<'a> {
-    /// Where it lives.
+    /// The host of the resource.
     pub site: &'a mut dyn Site,
     /// Its clients.
     pub load: &'a Load,
@@ -83,10 +83,10 @@ pub struct Canary<'a> {
 }
 
 impl Canary<'_> {
-    /// Nobody reverts it.
+    /// Rolls out a faulty build and expects an automatic rollback.
     ///
     /// # Errors
-    /// When it stays, gets to a second pod, or is taken back for something else.
+    /// The build stays, reaches a second pod, or is rolled back for another reason.
     pub fn is_taken_back(&mut self, (build, why): (&str, &str)) -> Result<()> {
         let (resource, pods) = self.follow(build, "0.3.0", |resource, pods| {
             let is_told = condition(resource, "Degraded").is_some_and(|it| it.1 == "RolledBack");
@@ -101,14 +101,14 @@ impl Canary<'_> {
         ensure!(pods == 1, "{pods} pods had {build}");
         let told = progress(&resource)["message"].as_str().context("why")?;
         println!("{build}: {told}");
-        ensure!(told.contains(why), "{build} is taken back, since {told}");
+        ensure!(told.contains(why), "{build} was rolled back for another reason: {told}");
         Ok(())
     }
 
-    /// Nobody promotes it.
+    /// Rolls out the working build and expects an automatic promotion.
     ///
     /// # Errors
-    /// When it does not get to all members.
+    /// The build does not reach all members.
     pub fn goes_through(&mut self) -> Result<()> {
         let (resource, _) = self.follow(GOOD, "0.2.0", |resource, _| {
             let is_ready = condition(resource, "Ready").is_some_and(|it| it.0 == "True");
@@ -119,7 +119,7 @@ impl Canary<'_> {
         Ok(())
     }
 
-    /// Asks for a build, and watches until it is over. Answers the resource then, and how many pods had the build.
+    /// Starts a rollout and watches it until `is_over`. Returns the final resource and the number of pods that ran the build.
     fn follow(
         &mut self,
         build: &str,
@@ -131,7 +131,7 @@ impl Canary<'_> {
             "image": image, "version": version,
             "resources": { "limits": { "memory": "512Mi" } },
             "rollout": { "steps": [{ "members": 1, "analyseSeconds": 20 }] },
-            // Members and clients share two cores with all else.
+            // Loose objectives: members and clients may share very few cores.
             "slo": { "availability": "98%", "latency": "95%" },
         }))?;
         let asked = Instant::now();
@@ -144,7 +144,7 @@ impl Canary<'_> {
                 progress(&resource),
             );
             let goes_on = asked.elapsed() < DEADLINE && progress["phase"] != "Paused";
-            ensure!(goes_on, "{build} comes to no end: {}", resource["status"]);
+            ensure!(goes_on, "the rollout of {build} did not finish: {}", resource["status"]);
             let have_it = pods.iter().filter(|pod| *image_of(pod) == image);
             had_it.extend(have_it.map(|pod| pod["metadata"]["uid"].to_string()));
             if had_it.is_empty() {
@@ -156,7 +156,7 @@ impl Canary<'_> {
                 .filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
             let away =
                 resource["spec"]["members"].as_u64().context("members")? - stay.count() as u64;
-            ensure!(away <= 1, "{build}: {away} members are taken away at once");
+            ensure!(away <= 1, "{build}: {away} members are down at once");
             if kills.take_if(|at| Moment::of(progress) >= *at).is_some() {
                 self.site.kill_operator()?;
             } else if kills.is_none() && is_over(&resource, pods) {

@@ -1,4 +1,4 @@
-//! Clients of a RaftCluster that write and read all the time and keep the history of it.
+//! RaftCluster clients that read and write continuously and record a history.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, RwLock};
@@ -17,20 +17,20 @@ use tokio::task::JoinHandle;
 
 use crate::trust::{Trust, connector};
 
-/// How the clients behave.
+/// The workload's settings.
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
-    /// How many of them, each with one operation under way.
+    /// The number of clients. Each has one operation in flight.
     pub clients: u64,
     /// How many keys they share.
     pub keys: u64,
-    /// How long each rests between operations.
+    /// The pause between a client's operations.
     pub rest: Duration,
-    /// How long they wait for an answer before its outcome counts as unknown.
+    /// The request timeout, after which the outcome counts as unknown.
     pub timeout: Duration,
-    /// Where their choices come from.
+    /// The random seed.
     pub seed: u64,
-    /// Whom they trust, where the members have certificates.
+    /// The TLS settings, if the members have certificates.
     pub trust: Option<Trust>,
 }
 
@@ -70,7 +70,7 @@ impl Clients {
     /// Starts them against these base URLs; each operation goes to any of them.
     ///
     /// # Errors
-    /// When whom they are to trust cannot be read.
+    /// The CA file cannot be read.
     pub fn start(endpoints: Vec<String>, options: ClientOptions) -> Result<Self> {
         let recorder = Arc::new(Recorder::default());
         let endpoints = Arc::new(RwLock::new(endpoints));
@@ -125,7 +125,7 @@ impl Clients {
         &self.recorder
     }
 
-    /// Lets every operation under way end, and hands the history over.
+    /// Waits for in-flight operations and returns the history.
     pub async fn stop(self) -> Arc<Recorder> {
         self.stop.store(true, Ordering::Relaxed);
         for task in self.tasks {

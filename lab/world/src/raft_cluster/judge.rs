@@ -1,4 +1,4 @@
-//! The judgement of a history.
+//! Checks a history for linearizability.
 
 use std::process::Command;
 
@@ -8,7 +8,7 @@ use quorate_history::Operation;
 
 use crate::Trust;
 
-/// Judges a history, and the checker by the same history with one read made stale.
+/// Checks a history, and verifies that the checker rejects the same history with one read made stale.
 pub(super) fn judge(history: &[Operation]) -> Result<String> {
     let report = check_registers(history, Limits::default());
     ensure!(report.is_linearizable(), "{}", report.explain());

@@ -1,4 +1,4 @@
-//! Clients of a RaftCluster, and the judge of their history: it must be linearizable.
+//! The RaftCluster workload: register clients, and a linearizability check of their history.
 
 pub mod canary;
 mod clients;
@@ -15,13 +15,13 @@ pub use clients::{ClientOptions, Clients};
 
 use crate::{AtWork, Member, Up, Workload};
 
-/// How the kind is called on the command line.
+/// The kind's name on the command line.
 pub const KIND: &str = "raftclusters";
 
-/// The member that leads, once the status names one whose process is there.
+/// Waits until the status names a leader that has a process, and returns it.
 ///
 /// # Errors
-/// When that takes too long.
+/// The deadline passes.
 pub fn leader(up: &Up, name: &str, deadline: Duration) -> Result<Member> {
     let mut found = None;
     up.wait(&format!("{name} has a leader"), deadline, || {

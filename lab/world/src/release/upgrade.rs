@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::fixture::identity;
 use crate::condition;
 
-/// Against hangs: one wait covers a restart of every member.
+/// Only catches hangs. One wait covers a restart of every member.
 const DEADLINE: Duration = Duration::from_secs(600);
 
 /// A resource on a host whose operator is the working tree's.
