@@ -36,7 +36,7 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     }
 }
 
-/// A simulation event. `at` is a host's index. `life` is a process generation: the event is dropped if that has exited.
+/// A simulation event. `at` is a host's index. An event with a `generation` is dropped if that process has exited.
 #[derive(Debug)]
 pub(super) enum Event {
     /// A process ends its round and releases replies.

@@ -1,4 +1,4 @@
-//! Replays each trace on every kind's StatefulSets, and compares with the plain set, which is checked against the real controller.
+//! Replays each trace on every kind's StatefulSets. The reference is the plain set, which is checked against Kubernetes.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_model::testing::{Replay, TRACES, Trace, View, plain};
