@@ -152,7 +152,7 @@ fn settings(command: &Command) -> impl Iterator<Item = &Arg> {
         .filter(|arg| !matches!(arg.get_id().as_str(), CONFIG | PRINT | "help" | "version"))
 }
 
-/// The field name of a setting, then its former names. A `visible_alias` keeps a renamed setting's old flag, variable and file key.
+/// A setting's field name, then its former names. A `visible_alias` keeps a renamed setting's old flag, variable and file key.
 fn ids(arg: &Arg) -> impl Iterator<Item = String> {
     let aliases = arg.get_visible_aliases().unwrap_or_default();
     std::iter::once(arg.get_id().as_str())

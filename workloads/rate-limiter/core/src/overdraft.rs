@@ -1,7 +1,8 @@
 //! Overdraft: records the charges that an all-or-nothing decision dropped.
 //!
-//! A cost that is reported after the response has been incurred, whatever the limiter answers. A request is decided as usual. The
-//! dropped claims of rules with `overdraft` are then sent again as [`Action::Charge`], so an allowed request needs no second round.
+//! A cost that is reported after the response has been incurred, whatever the limiter answers. A request is decided as usual.
+//! The dropped claims of rules with `overdraft` are then sent again as [`Action::Charge`], so an allowed request needs no
+//! second round.
 
 use crate::{Act, Claim, Decision, Rules};
 

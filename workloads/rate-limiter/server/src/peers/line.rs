@@ -26,7 +26,7 @@ const STALL: Duration = Duration::from_secs(1);
 /// The delay before reconnecting.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The results of a forwarded request. The error holds the peer's ring if it rejected the request, or `None` if it did not respond.
+/// The results of a forwarded request. The error is the peer's ring if it rejected the request, or `None` without a response.
 pub type Found = Result<Vec<Finding>, Option<Ring>>;
 
 /// A handle to the connection to one peer.
