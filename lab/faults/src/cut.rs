@@ -27,7 +27,7 @@ impl Cut {
     /// Drops the packets on these directed links.
     ///
     /// # Errors
-    /// As [`Cut::between`].
+    /// As [`NetworkPartition::between`].
     pub fn of(ways: impl IntoIterator<Item = Way>) -> Result<Self> {
         let mut cut = Self::default();
         for way in ways {
