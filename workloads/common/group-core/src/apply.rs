@@ -1,5 +1,5 @@
-//! Applying committed entries: everything that they change (the machine's keys, sessions, configuration, removed
-//! identities, applied index) becomes one atomic batch, so that a crash leaves all of it or nothing.
+//! Applies committed entries. All their changes (state machine keys, sessions, configuration, removed members and applied
+//! index) go into one atomic batch, so a crash keeps all of them or none.
 
 use std::collections::BTreeSet;
 
@@ -17,14 +17,14 @@ use crate::sessions::{Sessions, Verdict};
 use crate::types::GroupId;
 use crate::types::Outcome;
 
-/// What came of the entries.
+/// The result of applying a batch of entries.
 pub(crate) struct Applied {
     pub index: Index,
     pub level: u32,
     pub outcomes: Vec<(Index, Term, Outcome)>,
 }
 
-/// Applies entries that follow what is applied; what is applied already is passed over. After an error nothing is written.
+/// Applies `entries` in order and skips those already applied. Writes nothing on error.
 pub(crate) fn apply(
     store: &dyn StateStore,
     machine: &dyn StateMachine,
@@ -41,7 +41,7 @@ pub(crate) fn apply(
         }
         if entry.index != meta.applied.index + 1 {
             let why = format!(
-                "entry {} is to be applied, but the state stands at {}",
+                "cannot apply entry {}: the applied index is {}",
                 entry.index, meta.applied.index
             );
             return Err(damaged(group, why));
@@ -84,7 +84,7 @@ pub(crate) fn apply(
     })
 }
 
-/// The identities that belong to `old` and no more to `new`.
+/// The members of `old` that are not in `new`.
 pub(crate) fn leavers(old: &Configuration, new: &Configuration) -> BTreeSet<MemberId> {
     let members = |configuration: &Configuration| -> BTreeSet<MemberId> {
         let Configuration {
@@ -121,7 +121,7 @@ impl One<'_, '_> {
                 Ok(None)
             }
             Payload::Command(bytes) => {
-                // Every member decodes alike, except one of an older version: it must stop rather than pass over.
+                // Only an older version can fail to decode an entry. It must stop, because skipping would diverge.
                 let command =
                     Command::decode(bytes).map_err(|why| undecodable("the entry", why))?;
                 // A newer command may decode and still mean something else to this build.

@@ -1,144 +1,144 @@
-//! What clients and administrators ask, and what they are answered.
+//! Client and admin requests to a Raft group, and their replies.
 
 use bytes::Bytes;
 use quorate_raft::{Change, Index, MemberId};
 
 use crate::types::{GroupId, Outcome};
 
-/// What a client or an administrator asks. Every request gets exactly one [`Reply`].
+/// A client or admin request. Every request gets exactly one [`Reply`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Applies a command once, wherever the leader is. Answered by `Outcome`, `Refused` or `Unknown`.
+    /// Proposes a command once, forwarding it to the leader if needed. The reply is `Outcome`, `Refused` or `Unknown`.
     Write(Write),
-    /// The same of a command that only builds of a feature level know. Refused until the group was raised to it.
+    /// A write that requires a feature level. Refused until the group has reached that level.
     NewWrite {
-        /// The level.
+        /// The required feature level.
         level: u32,
         /// The command.
         write: Write,
     },
-    /// Lets the group use what builds of a feature level know. Whoever asks knows that all members are such. Answered by `Outcome`,
+    /// Raises the group's feature level. The caller must know that all members support it. The reply is `Outcome`,
     /// `Refused` or `Unknown`.
     Raise {
-        /// The level.
+        /// The new feature level.
         level: u32,
     },
-    /// Opens a session. Answered by `Outcome(Outcome::Opened)`, `Refused` or `Unknown`.
+    /// Opens a client session. The reply is `Outcome(Outcome::Opened)`, `Refused` or `Unknown`.
     OpenSession {
-        /// How long it lives after its last write.
+        /// How long the session lives after its last write.
         lifetime_ms: u64,
     },
-    /// Closes a session.
+    /// Closes a client session.
     CloseSession {
-        /// Its id.
+        /// The session id.
         session: u64,
     },
-    /// A linearizable read may be served from this member's state when `Reply::Ready` comes.
+    /// Linearizable read (ReadIndex). After `Reply::Ready`, the caller may read this member's state.
     Read,
-    /// Whether, and how stale, this member's state may be read now.
+    /// Requests a bound on the staleness of this member's state.
     StaleRead,
-    /// Makes a group of this one member. Idempotent.
+    /// Creates a single-member group. Idempotent.
     Bootstrap {
         /// The identity that must be on the disk.
         incarnation: MemberId,
     },
-    /// Changes the configuration. Answered when the change is applied here.
+    /// Changes the membership. The reply comes when the change is applied on this member.
     Change {
-        /// The configuration index that it was decided on.
+        /// The configuration index that the change is based on.
         expected: Index,
         /// The change.
         change: Change,
     },
-    /// Hands leadership over. Answered when another leads or the time is over.
+    /// Transfers leadership. The reply comes when another member leads or the transfer times out.
     Transfer {
-        /// To whom.
+        /// The transferee; `None` picks the best voter.
         to: Option<MemberId>,
     },
-    /// Makes the state durable, cuts the log and writes a snapshot file.
+    /// Flushes the state, compacts the log and writes a snapshot file.
     Snapshot,
-    /// Gives the data of a damaged member up: the next start sets it aside and draws another identity. Idempotent.
+    /// Gives up a damaged member's data: the next start quarantines it and generates a new identity. Idempotent.
     SetAside {
         /// The identity that must be on the disk.
         incarnation: MemberId,
     },
 }
 
-/// A command with what makes its retry safe.
+/// A command, with an optional client session that deduplicates retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// The session and the number of this write in it.
+    /// Session id and sequence number.
     pub session: Option<(u64, u64)>,
     /// The command, opaque to everything but the state machine.
     pub command: Bytes,
 }
 
-/// The answer to a [`Request`].
+/// The reply to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// The command was applied; this is what came of it.
+    /// The command was applied.
     Outcome {
-        /// Its place in the log.
+        /// The command's log index.
         index: Index,
-        /// What came of it.
+        /// The command's result.
         outcome: Outcome,
     },
     /// A linearizable read may be served from the state now.
     Ready,
-    /// A stale read may be served. `sent` is the time (the groups' own `now`) at which this member sent its latest
-    /// ReadIndex request that was confirmed and whose index is applied here.
+    /// A stale read may be served. `sent` is the time, on the groups' clock, at which this member sent its latest
+    /// ReadIndex request that was confirmed and whose index is applied locally.
     Stale {
         /// `None`: no bound can be given.
         sent: Option<std::time::Duration>,
     },
     /// Done (bootstrap, change, snapshot).
     Done,
-    /// Leadership was handed over (true), or the time ran out before the successor was told (false).
+    /// Leadership was transferred (true), or the transfer timed out before `TimeoutNow` was sent (false).
     Transferred(bool),
-    /// It had no effect and will have none.
+    /// The request had no effect and will have none.
     Refused(Refused),
-    /// It may or may not have had an effect, or may have one later.
+    /// The outcome is unknown: the request may have taken effect, or may do so later.
     Unknown,
 }
 
-/// Why a request certainly has no effect.
+/// Why a request was refused. A refused request has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// No leader is known here, or the one asked does not lead.
-    #[error("no leader can take it now")]
+    /// No leader is known, or the member that received the request is not the leader.
+    #[error("no leader is available")]
     NoLeader {
-        /// Who may know more.
+        /// The probable leader.
         hint: Option<MemberId>,
     },
     /// A queue is full.
-    #[error("too much is waiting: {0}")]
+    #[error("too many pending requests: {0}")]
     Busy(String),
-    /// Too little free space on the disk of the member that would have to write.
+    /// A member that would have to store the write is below its free-space reserve.
     #[error("free space is below the reserve")]
     ReadOnly,
-    /// Not all members could apply it, as far as the group knows.
+    /// The request needs a feature level that the group has not reached.
     #[error("it needs feature level {needed}, and the group is at {level}")]
     TooNew {
-        /// What it needs.
+        /// The required level.
         needed: u32,
-        /// What there is.
+        /// The current level.
         level: u32,
     },
-    /// The group is not here.
+    /// This member does not host the group.
     #[error("this member has no group {0}")]
     NoGroup(GroupId),
-    /// The disk already knows another identity or group than a bootstrap names.
+    /// The disk holds a different identity or group than the bootstrap request names.
     #[error("{0}")]
     Bootstrap(String),
-    /// What is on this disk cannot be set aside, or must not.
+    /// The data on this disk cannot or must not be quarantined.
     #[error("{0}")]
     SetAside(String),
     /// The identity to be added was removed before.
     #[error("{0} was removed from the group, and no identity is used twice")]
     Removed(MemberId),
-    /// The member cannot be trusted any more, or was removed.
+    /// The member is damaged or was removed.
     #[error("{0}")]
     OutOfService(String),
-    /// The consensus core refused (change, transfer).
+    /// The Raft core refused a membership change or leadership transfer.
     #[error("{0}")]
     Raft(#[from] quorate_raft::Refusal),
 }

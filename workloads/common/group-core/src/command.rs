@@ -1,5 +1,5 @@
-//! What a group's log entries hold: a workload's command with what makes its retry safe. Time and limits travel in
-//! it, so that every member decides alike.
+//! Log entry commands: a workload's command plus its client session. Time and limits are stored in the command, so that
+//! every member applies it identically.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -12,9 +12,8 @@ use crate::proto::CodecError;
 /// One command of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Command {
-    /// For how long the leader that put it into the log had led its term by then, in milliseconds: no wall clock counts.
+    /// Leader time ([`quorate_raft::Raft::leader_time`]) at the proposal, in milliseconds. No wall clock is involved.
     pub led_ms: u64,
-    /// What to do.
     pub body: Body,
 }
 
@@ -23,41 +22,41 @@ pub(crate) struct Command {
 pub(crate) enum Body {
     /// Opens a session.
     Open {
-        /// How long it lives after its last write.
+        /// How long the session lives after its last write.
         lifetime_ms: u64,
-        /// How many sessions there may be.
+        /// The session limit.
         max_sessions: u64,
     },
     /// Closes a session.
     Close {
-        /// Its id.
+        /// The session id.
         session: u64,
     },
     /// A command of the state machine.
     Write {
-        /// What makes a retry safe.
+        /// Deduplicates retries.
         session: Option<InSession>,
-        /// For the state machine.
+        /// Opaque command for the state machine.
         command: Bytes,
-        /// The feature level of the builds that know the command; 0 if all do.
+        /// The feature level that the command requires; 0 if none.
         level: u32,
     },
     /// Raises the group's feature level.
     Raise(u32),
 }
 
-/// Which write of which session.
+/// Identifies a write by client session and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InSession {
-    /// The session.
+    /// The session id.
     pub id: u64,
-    /// The number of the write in it.
+    /// The sequence number within the session.
     pub sequence: u64,
-    /// Tells a retry from another request under the same number.
+    /// Distinguishes a retry from a different request that reuses the sequence number.
     pub digest: Bytes,
 }
 
-/// Which client's request an entry of a group's log holds, if any: for those who look at a log from outside.
+/// Decodes the client request in a log entry, if any. For code that inspects a log, such as the simulator.
 pub fn request_in(entry: &Payload) -> Option<Request> {
     let Payload::Command(bytes) = entry else {
         return None;
@@ -90,7 +89,7 @@ impl Body {
     }
 }
 
-/// Half a SHA-256: a kept answer must not be given to another request, not even one that was made to collide.
+/// SHA-256 truncated to 128 bits. A cached outcome must never go to a different request, even one crafted to collide.
 fn digest(command: &[u8]) -> Bytes {
     Bytes::copy_from_slice(&Sha256::digest(command)[..16])
 }

@@ -1,5 +1,5 @@
-//! When the log is cut, and where. Never beyond what is durably applied; behind that, entries are kept for members
-//! that lag moderately.
+//! Log compaction policy. The log is never compacted beyond the durably applied index, and a tail of applied entries is
+//! retained for slow followers.
 
 use std::collections::VecDeque;
 
@@ -7,18 +7,18 @@ use quorate_raft::{Entry, Index, Payload};
 
 use crate::config::Config;
 
-/// What has been applied since the log was cut last.
+/// Tracks the entries applied since the last compaction.
 #[derive(Debug, Default)]
 pub(crate) struct Compaction {
-    /// Sizes of the applied entries up to `applied`, the latest last, as far back as they may be kept.
+    /// Sizes of the applied entries that may be retained, oldest first.
     sizes: VecDeque<usize>,
     bytes: usize,
     since_entries: u64,
     since_bytes: u64,
-    /// Durably applied.
+    /// The durably applied index.
     flushed: Index,
     flushing: bool,
-    /// Another group, or an administrator, wants the log cut up to here although nothing is due.
+    /// Compact up to this index even if no threshold is reached. Set by an admin request or to free a WAL segment.
     asked: Option<Index>,
 }
 
@@ -30,7 +30,7 @@ impl Compaction {
         }
     }
 
-    /// As it was before a restart: of the entries in the log, those up to `flushed` are applied.
+    /// Restores the state after a restart, where the entries up to `flushed` are applied.
     pub(crate) fn recovered(flushed: Index, entries: &[Entry], config: &Config) -> Self {
         let mut compaction = Self::new(flushed);
         let applied = entries.partition_point(|entry| entry.index <= flushed);
@@ -38,7 +38,7 @@ impl Compaction {
         compaction
     }
 
-    /// These entries are being applied.
+    /// Accounts for entries that are being applied.
     pub(crate) fn applying(&mut self, entries: &[Entry], config: &Config) {
         for entry in entries {
             let size = match &entry.payload {
@@ -60,12 +60,12 @@ impl Compaction {
         }
     }
 
-    /// The log is to be cut up to `index` as soon as it can be.
+    /// Requests compaction up to `index` as soon as possible.
     pub(crate) fn ask(&mut self, index: Index) {
         self.asked = self.asked.max(Some(index));
     }
 
-    /// Whether the state should be made durable now, so that the log can be cut; answered by [`Self::flushed`].
+    /// Whether to flush the state now so that the log can be compacted. Call [`Self::flushed`] when the flush completes.
     pub(crate) fn begin_flush(&mut self, config: &Config) -> bool {
         let due = self.since_entries >= config.compact_after_entries
             || self.since_bytes >= config.compact_after_bytes;
@@ -74,8 +74,8 @@ impl Compaction {
         begin
     }
 
-    /// Everything up to `flushed` is durable and `applied` is applied: up to where the log is cut. `hold`: what a
-    /// snapshot under way will need.
+    /// Completes a flush and returns the index to compact to. `flushed` is the durably applied index, and `hold` is the
+    /// index of a snapshot that is being sent, after which the receiver needs the log.
     pub(crate) fn flushed(
         &mut self,
         flushed: Index,
@@ -94,7 +94,7 @@ impl Compaction {
         cut.min(self.flushed)
     }
 
-    /// The state is that of a snapshot, durably.
+    /// Records that a snapshot at `index` was installed durably.
     pub(crate) fn installed(&mut self, index: Index) {
         self.flushed = self.flushed.max(index);
         self.sizes.clear();

@@ -1,20 +1,20 @@
-//! What the groups of a process are told once: their times and limits.
+//! Timeouts and limits shared by all groups of a process.
 
 use std::time::Duration;
 
 use quorate_raft::Contact;
 use quorate_wire::{Limit, group_limits as limits};
 
-/// Times and limits of the groups. Times should be the same on all members of a group; limits may differ, because
-/// those that decide what a command does travel in the command.
+/// Timeouts and limits of the groups. Timeouts should be equal on all members of a group. Limits may differ, because
+/// any limit that affects a command's result is stored in the command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// This member's name and peer address, as other members should know it.
     pub contact: Contact,
-    /// The highest feature level that this build knows: what groups were raised beyond, it cannot read.
+    /// The highest feature level that this build supports. It cannot run a group at a higher level.
     pub feature_level: u32,
-    /// Seeds timeouts and marks on messages. Must differ between members and between two lives of one member: an
-    /// answer to a question of the earlier life must not answer one of this life.
+    /// Seeds election timeouts and request ids. Must differ between members and between restarts of a member, so that a
+    /// reply to a request from before the restart cannot match a new request.
     pub seed: u64,
     /// See [`quorate_raft::Config::election_timeout`].
     pub election_timeout: Duration,
@@ -24,42 +24,42 @@ pub struct Config {
     pub many_groups: bool,
     /// How many entries a member may be behind and still count as caught up.
     pub lag_bound_entries: u64,
-    /// How many client requests may wait in all groups together.
+    /// Maximum number of pending client requests across all groups.
     pub max_pending_requests: usize,
-    /// How many bytes of commands may wait in all groups together; a follower that has as many of committed entries
-    /// to apply to one group takes no more in.
+    /// Maximum bytes of pending commands across all groups. A follower also stops accepting a group's entries when it
+    /// has this many committed but unapplied bytes.
     pub max_pending_bytes: usize,
-    /// How long a request may wait for its answer.
+    /// How long a request may wait for its reply.
     pub request_timeout: Duration,
-    /// How many sessions a group may have. It travels in each opening, so that all members decide alike.
+    /// Maximum number of client sessions per group. Stored in each open command, so that all members agree.
     pub max_sessions: u64,
-    /// The log is cut after so many applied entries.
+    /// The log is compacted after this many applied entries.
     pub compact_after_entries: u64,
-    /// The log is cut after so many bytes of applied entries.
+    /// The log is compacted after this many bytes of applied entries.
     pub compact_after_bytes: u64,
-    /// How many applied entries stay in the log for members that lag (at most `compact_after_bytes` of them).
+    /// Number of applied entries retained for slow followers, limited to `compact_after_bytes`.
     pub keep_entries: u64,
-    /// The size of a piece of a snapshot, in bytes; receivers take 4 MiB at most.
+    /// Snapshot chunk size in bytes. Receivers accept at most 4 MiB.
     pub chunk_bytes: usize,
-    /// How many pieces may be under way to one member.
+    /// Maximum number of chunks in flight to one member.
     pub chunk_window: usize,
-    /// The size of a segment of the log, in bytes.
+    /// WAL segment size in bytes.
     pub segment_bytes: u64,
-    /// With more segments than this, groups that hold back the oldest one are compacted early.
+    /// Above this many WAL segments, the groups that pin the oldest one are compacted early.
     pub max_segments: usize,
-    /// A member whose log or state has waited for its disk for so long stands still.
+    /// A member is stalled when pending WAL or state I/O makes no progress for this long.
     pub still_after: Duration,
-    /// A member whose writes have taken ten times as long as its peers' for so long is slow.
+    /// A member is slow when its write latency has been ten times that of its peers for this long.
     pub slow_after: Duration,
-    /// A leader that is not fit to lead hands over; so much time lies between two such acts at least.
+    /// Minimum time between two leadership transfers started by a degraded leader.
     pub hand_over_every: Duration,
 }
 
-/// The largest piece of a snapshot that a receiver takes, in bytes.
+/// The largest snapshot chunk that a receiver accepts, in bytes.
 pub(crate) const MAX_CHUNK_BYTES: usize = 4 << 20;
 
 impl Config {
-    /// What holds where a kind's settings say nothing.
+    /// The defaults.
     pub fn new(contact: Contact, seed: u64) -> Self {
         let ms = |limit: Limit| Duration::from_millis(limit.default.unsigned_abs());
         Self {
@@ -87,7 +87,7 @@ impl Config {
         }
     }
 
-    /// The configuration of one group's core.
+    /// The Raft configuration of one group.
     pub(crate) fn raft(
         &self,
         id: quorate_raft::MemberId,

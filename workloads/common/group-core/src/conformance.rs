@@ -1,5 +1,5 @@
 //! Test helpers for a [`StateMachine`] that must stop at data it cannot decode. They panic if the machine does not conform.
-//! No feature hides them: with one, `make up` and the tests would build all members twice.
+//! They are not behind a Cargo feature, because `make up` and the tests would then build every member twice.
 
 use std::sync::Arc;
 

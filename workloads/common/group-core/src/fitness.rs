@@ -1,6 +1,5 @@
-//! How fit a member is to lead. A disk that stands still, is full or is slow keeps nobody from sending heartbeats, so the
-//! others would follow such a leader for ever. It finds out itself: by what it has given to its disk and not got back, and by
-//! what its peers say of theirs.
+//! Gray failure detection. A leader whose disk is stalled, full or slow still sends heartbeats, so followers would never
+//! replace it. Each member therefore monitors its own pending I/O and compares its write latency with its peers'.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -10,62 +9,62 @@ use quorate_raft::{MemberId, Now};
 use crate::config::Config;
 use crate::planted::planted;
 
-/// Whose writes take so many times as long as its peers' is slow.
+/// A member is slow when its write latency is this many times that of its peers.
 const SLOWER: u32 = 10;
-/// Below this nobody minds, however fast the others are.
+/// Latencies below this never count as slow, however fast the peers are.
 const SLOW_AT_LEAST: Duration = Duration::from_millis(20);
-/// So many of the latest writes are looked at; of fewer than [`ENOUGH`] in [`LATELY`] nothing is said.
+/// Size of the latency window. A median needs [`MIN_SAMPLES`] samples younger than [`MAX_SAMPLE_AGE`].
 const LOOKED_AT: usize = 16;
 const ENOUGH: usize = 5;
 const LATELY: Duration = Duration::from_secs(10);
-/// Of so many peers at most is known how they do.
+/// Maximum number of peers whose health is tracked.
 const MAX_PEERS: usize = 1024;
 
-/// What keeps a member from leading well; the later the worse.
+/// A condition that makes a member a poor leader, ordered from least to most severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ailment {
-    /// Its writes take ten times as long as its peers'.
+    /// Write latency is ten times that of its peers.
     Slow,
-    /// It has less free space than the reserve, and so takes no client's writes.
+    /// Free space is below the reserve, so it refuses client writes.
     Full,
-    /// Its log or its state stands still although work waits.
+    /// Pending WAL or state I/O makes no progress.
     Still,
 }
 
-/// How a member does, as it tells its peers now and then.
+/// The health report that a member piggybacks on messages to its peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fitness {
-    /// For how long its log or its state has stood still although work waits.
+    /// How long pending WAL or state I/O has made no progress.
     pub still: Duration,
-    /// How long a write to its log takes, in the median; `None`: it has written too little lately.
+    /// Median WAL write latency; `None` with too few recent writes.
     pub write: Option<Duration>,
-    /// Whether it has less free space than the reserve.
+    /// Whether free space is below the reserve.
     pub full: bool,
 }
 
-/// What a member knows of itself and of its peers.
+/// Tracks the health of this member and of its peers.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
-    /// Goes on with the member's clock, and never jumps: who was stopped has not waited for its disk all the while.
+    /// Follows the member's clock with jumps capped, so that a process pause does not count as a disk stall.
     time: Now,
     seen: Now,
     log: Work,
     state: Work,
     writes: Recent,
-    /// How late the leader's heartbeats were: a slow processor does everything late.
+    /// How late this member's heartbeats were while it led. Late heartbeats reveal a slow CPU.
     delays: Recent,
     full: bool,
-    /// Since when it has been slower than its peers, and when that was looked at last.
+    /// Since when this member has been slower than its peers.
     slow_since: Option<Now>,
     compared: Now,
     ailment: Option<Ailment>,
     peers: BTreeMap<MemberId, (Now, Fitness)>,
-    /// When each was told last, by messages that wait for a write and by others: on a disk that stands still the first
-    /// never leave.
+    /// When each peer last got a report, kept separately for messages that wait for a write. On a stalled disk those
+    /// messages are never sent.
     told: BTreeMap<(MemberId, bool), Now>,
 }
 
-/// Work that was given out and has not come back.
+/// Counts pending operations and records when they last made progress.
 #[derive(Debug, Default)]
 struct Work {
     waiting: usize,
@@ -93,7 +92,7 @@ impl Work {
     }
 }
 
-/// The latest of some times, and when each was taken.
+/// The latest latency samples, each with the time it was taken.
 #[derive(Debug, Default)]
 struct Recent(VecDeque<(Now, Duration)>);
 
@@ -112,39 +111,39 @@ impl Recent {
     }
 }
 
-/// The lower one, where two are in the middle.
+/// The lower median.
 fn median(mut times: Vec<Duration>) -> Option<Duration> {
     times.sort_unstable();
     times.get(times.len().saturating_sub(1) / 2).copied()
 }
 
 impl Watch {
-    /// Time passes. However much has gone by since the last round, no more of it counts than a group waits for a leader.
+    /// Advances the clock by at most one election timeout.
     pub(crate) fn pass(&mut self, now: Now, config: &Config) {
         let passed = now.saturating_sub(self.seen);
         self.time += passed.min(config.election_timeout);
         self.seen = self.seen.max(now);
     }
 
-    /// A write was given to the log; the time that [`Watch::wrote`] wants back.
+    /// Records the start of a WAL write. Pass the returned time to [`HealthMonitor::write_finished`].
     pub(crate) fn writes(&mut self) -> Now {
         self.log.begin(self.time);
         self.time
     }
 
-    /// The write that was given to the log at that time is durable.
+    /// Records that the WAL write started at the given time is durable.
     pub(crate) fn wrote(&mut self, begun: Now) {
         self.log.end(self.time);
         let took = self.time.saturating_sub(begun);
         self.writes.push(self.time, took);
     }
 
-    /// A group has entries to apply, and had none.
+    /// Records that an idle group has entries to apply.
     pub(crate) fn works(&mut self) {
         self.state.begin(self.time);
     }
 
-    /// The state of a group that had entries to apply has got on; `more`: it has some still.
+    /// Records a group's apply progress. `more` is true if it has further entries to apply.
     pub(crate) fn worked(&mut self, more: bool) {
         self.state.end(self.time);
         if more {
@@ -152,12 +151,12 @@ impl Watch {
         }
     }
 
-    /// A leader's heartbeat was so late.
+    /// Records how late a leader's heartbeat was.
     pub(crate) fn delayed(&mut self, by: Duration) {
         self.delays.push(self.time, by);
     }
 
-    /// Free space fell below the reserve, or is back. False when that is no news.
+    /// Sets whether free space is below the reserve. Returns true if that changed.
     pub(crate) fn set_full(&mut self, full: bool) -> bool {
         std::mem::replace(&mut self.full, full) != full
     }
@@ -166,15 +165,15 @@ impl Watch {
         self.full
     }
 
-    /// A peer says how it does.
+    /// Records a peer's health report.
     pub(crate) fn hear(&mut self, from: MemberId, fitness: Fitness) {
         if self.peers.len() < MAX_PEERS || self.peers.contains_key(&from) {
             self.peers.insert(from, (self.time, fitness));
         }
     }
 
-    /// What `to` is to be told with a message, if it has not been for as long as a heartbeat takes. `waits`: the message
-    /// leaves when a write is durable.
+    /// The report to attach to a message for `to`, at most one per heartbeat interval. `waits` is true if the message
+    /// is held until a write is durable.
     pub(crate) fn tell(&mut self, to: MemberId, waits: bool, config: &Config) -> Option<Fitness> {
         let due = self
             .told
@@ -198,12 +197,12 @@ impl Watch {
         self.log.still(self.time).max(self.state.still(self.time))
     }
 
-    /// What ails this member, as of [`Watch::judge`].
+    /// This member's degradation, as of the last [`HealthMonitor::evaluate`].
     pub(crate) fn ailment(&self) -> Option<Ailment> {
         self.ailment
     }
 
-    /// Looks at itself anew; true when something else ails it than before.
+    /// Re-evaluates this member's degradation. Returns true if it changed.
     pub(crate) fn judge(&mut self, config: &Config) -> bool {
         self.forget_the_silent(config);
         if self.time >= self.compared + config.heartbeat_interval {
@@ -228,7 +227,7 @@ impl Watch {
         self.told.retain(|_, told| time < *told + patience);
     }
 
-    /// Looks whether its writes take much longer than its peers'.
+    /// Checks whether this member's write latency is far above the median of its peers.
     fn compare(&mut self) {
         let peers = self.peers.values().filter_map(|(_, peer)| peer.write);
         let slower = match (self.pace(), median(peers.collect())) {
@@ -239,7 +238,7 @@ impl Watch {
         self.compared = self.time;
     }
 
-    /// How long a write takes in the hands of this member.
+    /// Median write latency plus median heartbeat delay.
     fn pace(&self) -> Option<Duration> {
         let delay = self.delays.median(self.time).unwrap_or_default();
         Some(self.writes.median(self.time)? + delay)
@@ -250,9 +249,9 @@ impl Watch {
         self.peers.get(&peer).is_some_and(|(_, peer)| peer.full)
     }
 
-    /// What ails a peer, as far as it has told; the outer `None` when it has told nothing lately. What is like this
-    /// member's own ailment counts as the same: two disks that stand still together, or are as slow, are none better than
-    /// the other.
+    /// A peer's degradation according to its last report; the outer `None` means there is no recent report. A peer in a
+    /// state similar to this member's counts as equally degraded: moving leadership between two stalled or slow disks
+    /// gains nothing.
     pub(crate) fn ailment_of(&self, peer: MemberId, config: &Config) -> Option<Option<Ailment>> {
         let (_, peer) = self.peers.get(&peer)?;
         if planted!(HandsOverToTheSick) {
@@ -286,7 +285,7 @@ mod tests {
         Config::new(Contact::default(), 1)
     }
 
-    /// A member that writes once every 100 ms, each write taking so long, while its peers say this of themselves.
+    /// Simulates one write with the given latency every 100 ms, while the peers report `peers`.
     fn run(watch: &mut Watch, times: u32, write: Duration, peers: [Fitness; 2]) {
         let config = config();
         for _ in 0..times {
@@ -327,7 +326,7 @@ mod tests {
         watch.works();
         assert_eq!(pass(&mut watch, 1900), None);
         watch.worked(true);
-        assert_eq!(pass(&mut watch, 1900), None, "it moves");
+        assert_eq!(pass(&mut watch, 1900), None, "apply makes progress");
         assert_eq!(pass(&mut watch, 100), Some(Ailment::Still));
     }
 
@@ -351,14 +350,14 @@ mod tests {
         run(&mut watch, 20, 2 * MS, fast);
         assert_eq!(watch.ailment(), None);
         run(&mut watch, 200, 15 * MS, fast);
-        assert_eq!(watch.ailment(), None, "nobody minds");
+        assert_eq!(watch.ailment(), None, "below the minimum latency");
         run(
             &mut watch,
             200,
             80 * MS,
             [writes_in(70 * MS), writes_in(60 * MS)],
         );
-        assert_eq!(watch.ailment(), None, "they all are");
+        assert_eq!(watch.ailment(), None, "all members are slow");
     }
 
     #[test]

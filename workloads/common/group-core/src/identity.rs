@@ -1,5 +1,5 @@
-//! Who this member is: an identity drawn when its disk was first opened, never the ordinal, never used twice. A
-//! removed identity's data is set aside, and the disk begins anew with another.
+//! Member identity: a random id generated when the disk is first opened. It is never the pod ordinal and is never reused.
+//! After a removal, the old data is quarantined and the disk gets a new identity.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,22 +12,22 @@ use quorate_store::{Disk, FileSystem};
 use crate::paths;
 
 const VERSION: u32 = 1;
-/// How many removed identities' data are kept at most; the latest always is.
+/// Maximum number of quarantined data directories kept. The latest is always kept.
 const KEPT: usize = 2;
 
-/// What a member knows of itself before anything else is opened.
+/// A member's identity, read before anything else is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// Its identity; 0 when it cannot be read (then `damage` says so).
+    /// The member id; 0 if it cannot be read, in which case `damage` is set.
     pub id: MemberId,
     /// The cluster it belongs to.
     pub cluster: String,
     /// True when the disk was empty, or has just been emptied: the state store must be empty too.
     pub fresh: bool,
-    /// True when it has had a log on this disk. Before that it has promised nothing to anybody; after it, a disk
-    /// without a log has lost its votes.
+    /// True once a WAL has been created on this disk. Before that the member has promised nothing. After that, a missing
+    /// WAL means lost votes.
     pub begun: bool,
-    /// The removed identity whose data was just set aside.
+    /// The removed identity whose data was just quarantined.
     pub set_aside: Option<MemberId>,
     /// Why the identity cannot be trusted.
     pub damage: Option<String>,
@@ -47,7 +47,7 @@ pub enum IdentityError {
         /// As configured.
         expected: String,
     },
-    /// The disk refused.
+    /// An I/O error.
     #[error("identity: {0}")]
     Io(#[from] io::Error),
     /// The identity file could not be read or written.
@@ -56,7 +56,7 @@ pub enum IdentityError {
 }
 
 impl Identity {
-    /// That of a disk whose own is damaged or lost: nobody's, so that it neither votes nor serves.
+    /// The identity for a disk whose identity file is damaged or lost. Its id is 0, so it neither votes nor serves.
     fn untrusted(cluster: &str, why: &str) -> Self {
         Self {
             id: MemberId(0),
@@ -71,11 +71,13 @@ impl Identity {
     }
 }
 
-/// Reads the identity of the member `name` of `cluster`. `data` are the names besides its own under which the disk keeps a member's data: where they are
-/// and the identity is not, it was lost, and no new one takes its place over them. On an empty
-/// disk `drawn` (random, not 0) becomes the identity, durably. When the identity on the disk was removed from its group,
-/// its data moves into a folder of its own first (the latest two are kept where there is room for both). Call it before
-/// the state store is opened: the store's files move too.
+/// Opens the identity of member `name` of `cluster`. Call it before opening the state store, whose files may be moved.
+///
+/// - On an empty disk, `new_id` (random, not 0) durably becomes the identity.
+/// - `data` lists further directory entries that hold member data. If data exists without an identity, the identity was
+///   lost, and the member is reported as damaged.
+/// - If the identity was removed from its group, its data is quarantined first. The latest two quarantined directories
+///   are kept if there is room for both.
 pub fn open_identity(
     disk: &Disk,
     cluster: &str,
@@ -124,7 +126,7 @@ pub fn open_identity(
         });
     }
     let id = MemberId(found.id);
-    // Two with one identity would throw each other off their connections, and vote twice.
+    // Two members with one identity would replace each other's connections and vote twice.
     if !found.name.is_empty() && found.name != name {
         let why = format!(
             "the folder holds the identity {id} of {}, and this is {name}: its volume is a copy of that member's, or that \
@@ -134,7 +136,7 @@ pub fn open_identity(
         return Ok(Identity::untrusted(cluster, &why));
     }
     if removed(disk)? != Some(id) {
-        // A crash after the new identity was written may have left the mark of the old one.
+        // A crash after the new identity was written may have left the old identity's marker.
         disk.remove(Path::new(paths::REMOVED))?;
         if found.name.is_empty() {
             // Written before identities had names.
@@ -164,7 +166,7 @@ pub fn open_identity(
     })
 }
 
-/// Notes durably that this identity was removed from its group.
+/// Durably marks this identity as removed from its group.
 pub(crate) fn mark_removed(disk: &dyn FileSystem, id: MemberId) -> Result<(), AtomicFileError> {
     atomic_file::write(
         disk,
@@ -174,7 +176,7 @@ pub(crate) fn mark_removed(disk: &dyn FileSystem, id: MemberId) -> Result<(), At
     )
 }
 
-/// Notes durably that the identity's log is on the disk, before the member takes part in anything.
+/// Durably records that the WAL exists. Must happen before the member takes part in any group.
 pub(crate) fn begin(disk: &dyn FileSystem, identity: &Identity) -> Result<(), IdentityError> {
     if identity.begun {
         return Ok(());
@@ -203,7 +205,7 @@ pub(crate) fn current(disk: &dyn FileSystem) -> Option<MemberId> {
     read(disk).ok().flatten().map(|found| MemberId(found.id))
 }
 
-/// What an identity holds, by name: everything but itself and what earlier ones left.
+/// The directory entries that belong to the current identity: all but the identity files and quarantined data.
 fn names_held(disk: &dyn FileSystem) -> io::Result<Vec<String>> {
     let mut names = disk.list(Path::new(""))?;
     names.retain(|name| {
@@ -213,14 +215,14 @@ fn names_held(disk: &dyn FileSystem) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// The bytes that the identity on this disk holds.
+/// The size of the current identity's data in bytes.
 pub(crate) fn held(disk: &dyn FileSystem) -> io::Result<u64> {
     let mut names = names_held(disk)?.into_iter();
     names.try_fold(0, |sum, name| Ok(sum + disk.size(Path::new(&name))?))
 }
 
-/// Moves everything but the identity, then replaces the identity: that is the point of no return, and whatever a
-/// crash interrupts before it is taken up again.
+/// Moves the data into a quarantine directory, then replaces the identity file. The replacement is the commit point:
+/// after an earlier crash, the next start resumes the move.
 fn set_aside(
     disk: &dyn FileSystem,
     found: OnDisk,
@@ -270,12 +272,12 @@ struct OnDisk {
     cluster: String,
     #[prost(fixed64, tag = "2")]
     id: u64,
-    /// Identities whose data was set aside, the latest first.
+    /// Identities whose data was quarantined, the latest first.
     #[prost(fixed64, repeated, tag = "3")]
     earlier: Vec<u64>,
     #[prost(bool, tag = "4")]
     begun: bool,
-    /// The member whose disk it is.
+    /// The name of the member that owns the disk.
     #[prost(string, tag = "5")]
     name: String,
 }
@@ -323,7 +325,7 @@ fn removed(disk: &dyn FileSystem) -> Result<Option<MemberId>, IdentityError> {
             .ok()
             .map(|id| MemberId(u64::from_be_bytes(id)))),
         Ok(None) => Ok(None),
-        // The mark was never whole, so nobody relied on it: the member will be told again.
+        // The marker was never complete, so nothing relied on it. Peers will report the removal again.
         Err(AtomicFileError::Corrupt { .. }) => Ok(None),
         Err(error) => Err(error.into()),
     }
@@ -351,7 +353,7 @@ mod tests {
         open_identity(disk, "cluster", "m-0", MemberId(drawn), &[]).unwrap()
     }
 
-    /// The disk as another member finds it.
+    /// Opens the disk under another member's name.
     fn open_copy(disk: &Disk, drawn: u64) -> Identity {
         open_identity(disk, "cluster", "m-1", MemberId(drawn), &[]).unwrap()
     }
@@ -384,9 +386,9 @@ mod tests {
         assert_eq!((copy.id, copy.fresh), (MemberId(0), false));
         let why = copy.damage.unwrap();
         assert!(why.contains("of m-0, and this is m-1"), "{why}");
-        assert_eq!(open(&disk, 7).id, MemberId(5), "its own is as it was");
+        assert_eq!(open(&disk, 7).id, MemberId(5), "the owner's identity is unchanged");
 
-        // A removed identity's copy does not begin anew as another member.
+        // A copy of a removed member's disk does not get a new identity under another name.
         mark_removed(&*disk, MemberId(5)).unwrap();
         let copy = open_copy(&disk, 8);
         assert_eq!(copy.id, MemberId(0));
@@ -416,7 +418,7 @@ mod tests {
         let found = open(&disk, 7);
         assert_eq!((found.id, found.fresh), (MemberId(0), false));
         assert!(found.damage.is_some_and(|why| why.contains("`log`")));
-        assert!(!exists(&*disk, paths::IDENTITY), "none was drawn");
+        assert!(!exists(&*disk, paths::IDENTITY), "no identity was generated");
     }
 
     #[test]

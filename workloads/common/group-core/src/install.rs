@@ -1,5 +1,5 @@
-//! A received snapshot becomes a group's state. It may be interrupted anywhere: until the mark is written the old
-//! state stands, after it the installation is finished at the next start, before the member takes part in anything.
+//! Crash-safe snapshot installation. Until the install marker is written, the old state remains. After that, the next
+//! start finishes the installation before the member takes part in any group.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,14 +16,14 @@ use crate::snapshot_file::{self, SPACES, SnapshotError};
 use crate::types::GroupId;
 use crate::types::SnapshotFile;
 
-/// What the state is after an installation.
+/// The group's metadata after an installation.
 pub(crate) struct Installed {
     pub meta: SnapshotMeta,
     pub removed: BTreeSet<MemberId>,
     pub level: u32,
 }
 
-/// Verifies the part file and makes it the group's state, durably. Damage of the file leaves the old state.
+/// Verifies the part file and durably installs it as the group's state. A corrupt file leaves the old state intact.
 pub(crate) fn install(
     disk: &dyn FileSystem,
     store: &dyn StateStore,
@@ -31,7 +31,7 @@ pub(crate) fn install(
     snapshot: &SnapshotFile,
 ) -> Result<Installed, SnapshotError> {
     let path = paths::part(group, snapshot);
-    // What is read back from here on must still be there after a crash.
+    // Recovery may need the file, so it must be durable before the marker is written.
     disk.open(&path)?.sync()?;
     snapshot_file::verify(disk, &path, snapshot)?;
     let mark = BatchWrite::Put(installing(group), Installing(snapshot.clone()).encode());
@@ -48,7 +48,7 @@ pub(crate) fn install(
     })
 }
 
-/// Finishes what a crash interrupted. False when there was nothing to finish.
+/// Finishes an installation that a crash interrupted. Returns false if there was none.
 pub(crate) fn finish(
     disk: &dyn FileSystem,
     store: &dyn StateStore,
@@ -85,8 +85,8 @@ pub(crate) fn removed(read: &dyn Read, group: GroupId) -> Result<BTreeSet<Member
     }
 }
 
-/// Removes files that nothing refers to: own snapshots of an earlier life and unfinished ones. Parts stay, so that
-/// receiving goes on where it was.
+/// Removes this member's own snapshots from before the restart, including unfinished ones. Part files are kept, so that
+/// a transfer can resume.
 pub(crate) fn clean(disk: &dyn FileSystem) -> std::io::Result<()> {
     for folder in disk.list(Path::new(paths::SNAPSHOTS))? {
         let folder = PathBuf::from(paths::SNAPSHOTS).join(folder);

@@ -1,4 +1,4 @@
-//! What goes into the groups of one process and what comes out of them.
+//! Inputs and effects of [`crate::Groups`].
 
 use quorate_raft::{Contact, MemberId, Ticket, WriteId};
 
@@ -9,101 +9,101 @@ use crate::record::Record;
 use crate::types::GroupId;
 use crate::work::{Task, TaskResult};
 
-/// What happened.
+/// An event for [`crate::Groups::step`].
 #[derive(Debug)]
 pub enum Input {
-    /// Time has passed (at the latest when `Groups::deadline` says so).
+    /// A timer tick, due at the latest at `Groups::deadline`.
     Tick,
     /// A message came from a member whose identity the transport has verified.
     Peer {
-        /// Who sent it.
+        /// The sender.
         from: MemberId,
-        /// Where the sender says it is, so that a member which knows no configuration yet can answer.
+        /// The sender's own contact, so that a member without a configuration can reply.
         contact: Contact,
-        /// What it says.
+        /// The message.
         message: PeerMessage,
     },
-    /// The transport lost its connection to a member, or could not make one: what was sent may or may not have come.
+    /// The connection to a member failed. Messages sent to it may or may not have arrived.
     Unreachable(MemberId),
-    /// These [`Effect::Log`]s are durable: what [`crate::LogWriter::sync`] answers.
+    /// These [`Effect::Log`] writes are durable. Returned by [`crate::LogWriter::sync`].
     Written(Durable),
     /// A task is done.
     Done {
-        /// The group that asked.
+        /// The task's group.
         group: GroupId,
-        /// What came of it.
+        /// The task's result.
         result: TaskResult,
     },
-    /// A client's (or an administrator's) request.
+    /// A client or admin request.
     Request {
-        /// The caller's mark; the answer carries it. Unique in the process.
+        /// The caller's request id, unique in the process and returned with the reply.
         ticket: Ticket,
         /// The group.
         group: GroupId,
-        /// What is asked.
+        /// The request.
         request: Request,
     },
-    /// Free space fell below the reserve, or is back: meanwhile this member takes no client's writes as a leader.
+    /// Whether free space is below the reserve. While it is, this member refuses client writes as a leader.
     ReadOnly(bool),
     /// A reader of the state found that it fails its checksums.
     Damaged(String),
 }
 
-/// What one fsync made durable.
+/// The writes that one fsync made durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Durable {
-    /// Number of each write and the segment of the log that holds it, in order.
+    /// Each write's id and WAL segment, in order.
     pub writes: Vec<(WriteId, u64)>,
 }
 
-/// What is to be done, in this order.
+/// An action for the runtime. Effects must be executed in order.
 #[derive(Debug)]
 pub enum Effect {
-    /// Append these records to the process's one log and make them durable; all `Log` effects of a round share
-    /// one write and one fsync. Answered by [`Input::Written`].
+    /// Append these records to the shared WAL and make them durable. A round has at most one such effect, so all groups
+    /// share one write and one fsync. Completed by [`Input::Written`].
     Log {
-        /// Its number: consecutive over all groups.
+        /// The write id, consecutive across all groups.
         id: WriteId,
-        /// What to append.
+        /// The records to append.
         records: Vec<Record>,
     },
     /// Send to a member, but not before the write `after` is durable.
     Send {
         /// The receiver.
         to: MemberId,
-        /// Where it is.
+        /// The receiver's contact.
         contact: Contact,
-        /// What to send.
+        /// The message.
         message: PeerMessage,
         /// The write that must be durable first.
         after: Option<WriteId>,
     },
-    /// Run this; answered by [`Input::Done`]. Tasks of a group's [`Lane::State`] run one at a time in order.
+    /// Run a task; completed by [`Input::Done`]. A group's [`Lane::State`] tasks run one at a time, in order.
     Task {
         /// The group.
         group: GroupId,
-        /// What to run, with [`crate::run`].
+        /// The task to pass to [`crate::run`].
         task: Task,
     },
-    /// The answer to a request.
+    /// Reply to a request.
     Reply {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
-        /// The answer.
+        /// The reply.
         reply: Reply,
     },
-    /// This member does not lead a group well and hands it over; to be told to people. It needs nothing to be done.
+    /// This degraded leader started a leadership transfer. Only for logs and metrics.
     HandsOver {
         /// The group.
         group: GroupId,
-        /// To whom.
+        /// The transferee.
         to: MemberId,
-        /// What ails this member.
+        /// The reason for the transfer.
         ailment: Ailment,
     },
-    /// All segments of the log below this one may go: [`crate::LogWriter::drop_below`].
+    /// Delete old WAL segments with [`crate::LogWriter::drop_below`].
     DropSegments {
-        /// The first to keep.
+        /// The first segment to keep.
         below: u64,
     },
     /// Role, term, leader, configuration or state changed: status and metrics should be read again.

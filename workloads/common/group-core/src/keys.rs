@@ -1,4 +1,4 @@
-//! Where a group's state lies in the state store: every key begins with the group's number and a space.
+//! Key layout of the state store. Every key starts with the group id and a key space.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 
@@ -8,7 +8,7 @@ use crate::types::GroupId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Space {
-    /// Two keys: where the state stands ([`META`]), and which snapshot is being installed ([`INSTALLING`]).
+    /// Two keys: the applied metadata ([`META`]) and the snapshot install marker ([`INSTALLING`]).
     Meta = 1,
     /// Sessions by id.
     Session = 2,

@@ -1,16 +1,16 @@
-//! What many raft groups in one process decide: log, snapshots, sessions, membership. Sans-io: the shell
-//! (`quorate-group`) and the simulator (`quorate-sim`) run the same code.
+//! Multi-Raft on top of `quorate-raft`: shared WAL, snapshots, client sessions and membership. The crate is sans-io, so
+//! the runtime (`quorate-group`) and the simulator (`quorate-sim`) run the same code.
 //!
-//! # How it is driven
+//! # Usage
 //! ```text
-//! identity = open_identity(&disk, cluster, name, drawn, data)?   // before the state store is opened: it may set old data aside
+//! identity = open_identity(&disk, cluster, name, drawn, data)?   // before opening the state store; may quarantine data
 //! Recovered { groups, log, .. } = recover(config, &identity, &disk, &store, now)?
 //! groups.set_machine(machine);
 //! loop {
-//!     groups.step(input, now, &mut effects);                // for all inputs at hand (Tick when groups.deadline() is due)
+//!     groups.step(input, now, &mut effects);                // for all available inputs (Tick when groups.deadline() is due)
 //!     groups.flush(now, &mut effects);                      // once per round: at most one Effect::Log
-//!     // carry out the effects, in order:
-//!     //   Log            -> log.append(id, &records)?; for all that wait: one log.sync()? -> an Input for step
+//!     // execute the effects, in order:
+//!     //   Log            -> log.append(id, &records)?; after the batch: one log.sync()? -> an Input for step
 //!     //   Send           -> when `after` is durable; encode_message(&message) -> bytes -> decode_message(bytes)
 //!     //   Task           -> Input::Done { group, result: run(task, &Context { .. }) }, lanes by task.lane()
 //!     //   Reply          -> to the caller

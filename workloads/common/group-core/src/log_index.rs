@@ -1,4 +1,4 @@
-//! Which segments of the log are still needed: of each segment the highest index of each group in it.
+//! Tracks which WAL segments are still needed, by each group's highest entry index in each segment.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ pub(crate) struct LogIndex {
 }
 
 impl LogIndex {
-    /// Entries of a group up to `index` lie in the segment.
+    /// Records that the segment holds entries of `group` up to `index`.
     pub(crate) fn note(&mut self, segment: u64, group: GroupId, index: Index) {
         let highest = self
             .segments
@@ -24,7 +24,7 @@ impl LogIndex {
         *highest = (*highest).max(index);
     }
 
-    /// The segment exists (and perhaps holds no entries); true when that is new.
+    /// Registers a segment, which may hold no entries. Returns true if it is new.
     pub(crate) fn touch(&mut self, segment: u64) -> bool {
         let before = self.segments.len();
         self.segments.entry(segment).or_default();
@@ -36,8 +36,8 @@ impl LogIndex {
         self.segments.len()
     }
 
-    /// The first segment that is needed when each group's log begins after `start(group)`. Segments go in order,
-    /// and the newest stays: the log is being written there.
+    /// The first segment still needed, given that each group's log begins after `start(group)`. Segments are dropped
+    /// oldest first, and the active segment is always kept.
     pub(crate) fn first_needed(&self, start: impl Fn(GroupId) -> Index) -> Option<u64> {
         let newest = self.segments.keys().next_back()?;
         let needed = |groups: &BTreeMap<GroupId, Index>| {
@@ -60,7 +60,7 @@ impl LogIndex {
         held.map(|(group, index)| (*group, *index)).collect()
     }
 
-    /// Forgets segments; false when there were none.
+    /// Forgets the segments below `segment`. Returns false if there were none.
     pub(crate) fn drop_below(&mut self, segment: u64) -> bool {
         let kept = self.segments.split_off(&segment);
         !std::mem::replace(&mut self.segments, kept).is_empty()

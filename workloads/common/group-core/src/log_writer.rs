@@ -1,4 +1,4 @@
-//! The one log of all groups, as the shell's writer thread (and the simulator) holds it.
+//! Writes the WAL that all groups share. Owned by the runtime's writer thread or by the simulator.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::io::{Durable, Input};
 use crate::record::Record;
 use crate::types::GroupId;
 
-/// What a new segment begins with: the vote and start of every group, so that older segments can go.
+/// The vote and log start of every group. Each new segment begins with it, so that older segments can be deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Marks(BTreeMap<GroupId, Mark>);
 
@@ -20,12 +20,12 @@ struct Mark {
 }
 
 impl Marks {
-    /// Takes note of what was appended.
+    /// Updates the checkpoint with an appended record.
     pub(crate) fn note(&mut self, record: &Record) {
         let mark = self.0.entry(record.group()).or_default();
         match record {
             Record::Vote { vote, .. } => mark.vote = *vote,
-            // What the start dropped is gone already where the checkpoint stands.
+            // The suffix was already dropped when the checkpoint is written. Replay must not drop it again.
             Record::Start { start, .. } => {
                 mark.start = Some(LogStart {
                     drop_suffix: false,
@@ -52,7 +52,7 @@ impl Marks {
     }
 }
 
-/// Carries out [`crate::Effect::Log`] and [`crate::Effect::DropSegments`].
+/// Executes [`crate::Effect::Log`] and [`crate::Effect::DropSegments`].
 #[derive(Debug)]
 pub struct LogWriter {
     log: SegmentLog,
@@ -82,7 +82,7 @@ impl LogWriter {
         Ok(())
     }
 
-    /// Makes everything appended durable with one fsync; the input tells the groups. `None`: there was nothing.
+    /// Makes all appends durable with one fsync and returns the input for the groups; `None` if nothing was appended.
     pub fn sync(&mut self) -> Result<Option<Input>, LogError> {
         if self.waiting.is_empty() {
             return Ok(None);
@@ -108,7 +108,7 @@ impl LogWriter {
         &self.log
     }
 
-    /// Ends the log cleanly, so that the next start can tell any damage to it.
+    /// Closes the WAL cleanly, so that the next start can distinguish corruption from a torn tail.
     pub fn close(self) -> Result<(), LogError> {
         self.log.close()
     }

@@ -1,4 +1,4 @@
-//! What a workload adds to a group: its state machine.
+//! The replicated state machine trait that a workload implements, and its transaction.
 
 use std::fmt::{Debug, Display};
 
@@ -10,11 +10,10 @@ use crate::keys::{self, Space};
 use crate::overlay::Overlay;
 use crate::types::GroupId;
 
-/// A replicated state machine. Deterministic in the command alone: no clock, no randomness, no other state than
-/// the transaction's.
+/// A replicated state machine. It must be deterministic: no clock, no randomness and no state outside the transaction.
 pub trait StateMachine: Debug + Send + Sync + 'static {
-    /// Applies one command and answers it. The answer is kept for the session's retry, so keep it small.
-    /// `index` is the command's place in the log.
+    /// Applies the command at log index `index` and returns its response. The response is cached in the client session
+    /// for retries, so keep it small.
     ///
     /// A command or stored state that cannot be decoded completely is an [`undecodable`] error, which stops the member.
     /// Skipping it would make this member diverge from those that run a newer version.
@@ -33,7 +32,7 @@ pub fn undecodable(what: &str, why: impl Display) -> StateError {
     StateError::Unsupported(format!("{what} cannot be decoded ({why})"))
 }
 
-/// The gate in front of the log: returns the command's required level, or refuses a command that is undecodable or above
+/// Validates a command before it is proposed. Returns its required level, or refuses it if it is undecodable or above
 /// `group_level`. Once committed, such a command would stop members.
 pub fn check_command(
     machine: &dyn StateMachine,
@@ -51,9 +50,8 @@ pub fn check_command(
     }
 }
 
-/// The machine's own part of the group's state, reading its own writes. Everything written through it lands in
-/// one atomic batch with the sessions, the configuration and the applied index. Keys are the machine's own: the
-/// group's prefix ([`machine_prefix`]) is put before them here.
+/// A read-your-writes transaction on the state machine's keys. Its writes go into one atomic batch with the sessions,
+/// the configuration and the applied index. The group's [`machine_prefix`] is added to every key.
 pub struct Txn<'a, 'b> {
     group: GroupId,
     overlay: &'a mut Overlay<'b>,
@@ -79,7 +77,7 @@ impl<'a, 'b> Txn<'a, 'b> {
         self.overlay.delete(self.key(key));
     }
 
-    /// Pairs in order from `start` (inclusive) to `end` (exclusive; `None`: to the last), until `visit` answers
+    /// Visits pairs in key order from `start` (inclusive) to `end` (exclusive; `None` is unbounded) until `visit` returns
     /// false.
     pub fn scan(
         &self,
@@ -103,7 +101,7 @@ impl<'a, 'b> Txn<'a, 'b> {
     }
 }
 
-/// The prefix of a group's machine keys: workloads read with it (a `scan` from the prefix on), outside of apply.
+/// The prefix of a group's state machine keys. Workloads need it to read the state outside of apply.
 pub fn machine_prefix(group: GroupId) -> [u8; 9] {
     keys::prefix(group, Space::Machine)
 }

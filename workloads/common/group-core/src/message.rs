@@ -1,4 +1,4 @@
-//! What members say to each other, for all groups.
+//! Messages between members: Raft, forwarded commands, snapshot transfer and removal notices.
 
 use bytes::Bytes;
 use quorate_raft::Message;
@@ -12,30 +12,30 @@ use crate::types::{GroupId, SnapshotFile};
 pub struct PeerMessage {
     /// The group.
     pub group: GroupId,
-    /// What it says.
+    /// The payload.
     pub body: PeerBody,
-    /// How the sender does. It comes with one message in a heartbeat's time.
+    /// The sender's health report, attached to one message per heartbeat interval.
     pub fitness: Option<Fitness>,
 }
 
-/// What it says.
+/// The payload of a [`PeerMessage`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerBody {
-    /// Consensus.
+    /// A Raft message.
     Raft(Message),
-    /// A client's command, for the leader. Sent once, never again.
+    /// A client's command, forwarded to the leader. It is never resent.
     Forward {
-        /// The term in which the sender knows the receiver as leader: it takes the command in no other, so that a
-        /// copy that comes late, or after a restart of the receiver, has no effect.
+        /// The term in which the sender believes the receiver leads. The receiver accepts the command only in this term,
+        /// so a copy that arrives late or after a restart has no effect.
         term: u64,
-        /// The sender's mark.
+        /// The sender's request id.
         id: u64,
         /// The encoded command.
         command: Bytes,
     },
-    /// What came of a forwarded command.
+    /// The reply to a forwarded command.
     ForwardReply {
-        /// As sent.
+        /// The request id from the `Forward`.
         id: u64,
         /// `Outcome`, `Refused` or `Unknown`.
         reply: Reply,
@@ -44,29 +44,29 @@ pub enum PeerBody {
     SnapshotOffer {
         /// The leader's term.
         term: u64,
-        /// What it offers.
+        /// The offered snapshot.
         snapshot: SnapshotFile,
     },
-    /// Send from here on; at `snapshot.size` it is installed. `None`: not wanted (already beyond it).
+    /// Acknowledges snapshot data and requests more.
     SnapshotWant {
-        /// What is wanted.
+        /// The snapshot.
         snapshot: SnapshotFile,
-        /// From where.
+        /// The next offset to send. `snapshot.size` means installed; `None` means the receiver does not need it.
         offset: Option<u64>,
     },
-    /// A piece.
+    /// A chunk of a snapshot file.
     SnapshotChunk {
         /// The leader's term.
         term: u64,
-        /// Of what.
+        /// The snapshot.
         snapshot: SnapshotFile,
-        /// Where it belongs.
+        /// The chunk's offset in the file.
         offset: u64,
-        /// The piece.
+        /// The chunk's bytes.
         data: Bytes,
         /// Its CRC-32.
         crc: u32,
     },
-    /// The sender's identity was removed from the group: it must stand aside.
+    /// The receiver was removed from the group and must stop taking part.
     YouWereRemoved,
 }

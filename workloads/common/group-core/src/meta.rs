@@ -1,5 +1,5 @@
-//! Where a group's state stands, and which snapshot is on its way into it. Both lie in the state store beside the
-//! state itself, so that they change in the same atomic batches.
+//! A group's applied metadata and snapshot install marker. Both are in the state store, so that they change atomically
+//! with the state.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -14,19 +14,19 @@ use crate::types::SnapshotFile;
 /// Raised when the layout of a group's state changes in a way that an older version would misread.
 pub(crate) const STATE_VERSION: u32 = 1;
 
-/// Where a group's state stands.
+/// A group's applied metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Meta {
     /// The applied index and term, and the configuration applied last.
     pub applied: SnapshotMeta,
-    /// The session clock, in milliseconds: the time for which the group has had leaders, as far as applied commands
-    /// tell. Sessions live by it; while nobody leads it stands.
+    /// The session clock in milliseconds: the total time for which the group has had a leader, according to applied
+    /// commands. Sessions expire by it. It stops while there is no leader.
     pub clock_ms: u64,
-    /// What it showed when the term of the entry applied last began.
+    /// The session clock at the start of the last applied entry's term.
     pub term_began_ms: u64,
     /// How many sessions there are.
     pub sessions: u64,
-    /// The feature level that the group was raised to; 0 if it never was.
+    /// The group's feature level; 0 if never raised.
     pub level: u32,
 }
 
@@ -61,7 +61,7 @@ impl Meta {
         })
     }
 
-    /// Reads it; a group without any state stands at 0.
+    /// Reads the metadata. A group without state has applied index 0.
     pub(crate) fn read(read: &dyn Read, group: GroupId) -> Result<Self, StateError> {
         match read.get(&keys::key(group, Space::Meta, keys::META))? {
             Some(bytes) => Self::decode(&bytes).map_err(|error| damaged(group, error)),
@@ -70,7 +70,7 @@ impl Meta {
     }
 }
 
-/// The snapshot that is being installed: while this stands the state may be part old, part new.
+/// The snapshot install marker. While it exists, the state may be a mix of old and new.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Installing(pub SnapshotFile);
 
@@ -91,8 +91,8 @@ impl Installing {
     }
 }
 
-/// A frozen view of a group's state for client reads; `None` while a snapshot is being installed, when part of the
-/// state is not there: refuse the read, it may be tried again.
+/// A consistent view of a group's state for client reads. Returns `None` during a snapshot install, when the state is
+/// incomplete; the caller should refuse the read as retryable.
 pub fn read_state(
     store: &dyn quorate_store::StateStore,
     group: GroupId,
@@ -101,7 +101,7 @@ pub fn read_state(
     Ok(Installing::read(&*view, group)?.is_none().then_some(view))
 }
 
-/// What cannot be decoded of a group's state is damage.
+/// The corruption error for group state that cannot be decoded.
 pub(crate) fn damaged(group: GroupId, error: impl std::fmt::Display) -> StateError {
     StateError::Corrupt(format!("group {group}: {error}"))
 }

@@ -1,4 +1,4 @@
-//! Writes that are not in the store yet, over what is: reads see both. One overlay becomes one atomic batch.
+//! A write buffer over the state store. Reads see buffered writes, and the buffer becomes one atomic batch.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

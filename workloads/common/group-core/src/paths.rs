@@ -1,4 +1,4 @@
-//! Where a member's files lie on its disk.
+//! File layout of a member's data directory.
 
 use std::path::PathBuf;
 
@@ -9,16 +9,16 @@ use crate::types::SnapshotFile;
 
 /// The member's identity.
 pub(crate) const IDENTITY: &str = "identity";
-/// Says that the identity was removed: the next start sets its data aside.
+/// Marks the identity as removed. The next start quarantines its data.
 pub(crate) const REMOVED: &str = "removed";
-/// The log of all groups.
+/// The WAL that all groups share.
 pub(crate) const LOG: &str = "log";
 /// Snapshot files of all groups.
 pub(crate) const SNAPSHOTS: &str = "snapshots";
-/// What a part file's name ends with.
+/// The suffix of a partly received snapshot file.
 pub(crate) const PART: &str = ".part";
 
-/// The folder that takes a removed identity's data.
+/// The quarantine directory for a removed identity's data.
 pub(crate) fn set_aside(id: MemberId) -> String {
     format!("removed-{id}")
 }

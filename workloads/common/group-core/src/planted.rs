@@ -1,26 +1,26 @@
-//! The bugs that simulators must find here (`quorate_planted`); the consensus core has its own.
+//! Planted bugs (`quorate_planted`) that the simulator must find in this crate. `quorate-raft` has its own.
 
 quorate_planted::bugs! {
     /// A snapshot holds the state but not the sessions: a retry after it is applied again.
     SessionTableMissingFromSnapshot,
-    /// A session's retry is applied instead of answered.
+    /// A session's retry is applied again instead of getting the cached outcome.
     SessionRetryAppliedTwice,
     /// The applied index is written in a batch of its own, after what was applied.
     AppliedIndexNotAtomic,
-    /// The log is cut up to what is applied, durable or not.
+    /// The log is compacted up to the applied index, even if the state is not durable.
     LogCutBeyondDurable,
-    /// The state is replaced by a snapshot without noting that this is under way.
+    /// A snapshot is installed without the install marker.
     SnapshotInstallNotMarked,
-    /// A forwarded command is sent twice, under two marks, as a careless retry would.
+    /// A forwarded command is sent twice under different request ids, as a careless retry would do.
     ForwardResent,
-    /// The time in a command is what the leader's own clock shows.
+    /// Commands are stamped with the leader's local clock.
     SessionsByOwnClock,
-    /// A stale read's bound counts from the leader's answer, not from the question.
+    /// A stale read's bound counts from the ReadIndex response instead of the request.
     StaleAgeCountsFromAnswer,
-    /// A leader whose disk does not work leads on: it is heard, after all.
+    /// A degraded leader never transfers leadership.
     LeadsOnWhateverAilsIt,
-    /// A leader whose disk does not work hands over to whoever has caught up most.
+    /// A degraded leader transfers to the most caught-up voter, even if that voter is degraded too.
     HandsOverToTheSick,
-    /// Who waits for a command is told that it was refused when a snapshot takes the place of its entry.
+    /// A pending command is reported as refused when a snapshot covers its entry.
     CoveredIsRefused,
 }

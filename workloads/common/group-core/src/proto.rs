@@ -1,5 +1,5 @@
-//! The encoded form of what travels between members and lies on disk: protobuf, so that fields can be added.
-//! Every alternative is explicit: what a newer version adds is an error here, never taken for something else.
+//! Protobuf types shared by the wire and disk formats. Every alternative is explicit, so a variant added by a newer
+//! version is a decode error here and is never mistaken for another.
 
 use bytes::Bytes;
 use quorate_raft as raft;
@@ -226,7 +226,7 @@ impl TryFrom<Option<SnapshotFile>> for types::SnapshotFile {
     }
 }
 
-/// What came of a command, as it is kept for a session's retry and sent to the member that forwarded it.
+/// A command's outcome, as cached in its session and as sent to the member that forwarded it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Outcome {
     #[prost(oneof = "OutcomeKind", tags = "1, 2, 3, 4, 5, 6, 7")]

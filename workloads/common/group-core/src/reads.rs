@@ -1,7 +1,7 @@
-//! Linearizable reads in batches, and how old a stale read may be.
+//! Batches linearizable reads into ReadIndex rounds, and tracks the staleness bound for stale reads.
 //!
-//! One question is under way to the core at a time, and what arrives meanwhile waits for the next: a read may only
-//! join a round that begins after it arrived (thesis, section 6.4).
+//! One ReadIndex request is in flight at a time. Later reads wait for the next one, because a read may only join a round
+//! that begins after it arrived (thesis, section 6.4).
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use quorate_raft::{Index, Now, Ticket};
 use crate::planted::planted;
 use crate::round::Shared;
 
-/// How many confirmed rounds may wait for their index to be applied; later ones only bound less sharply.
+/// Limit on confirmed rounds that wait for their index to be applied. Dropping one without readers only loosens the bound.
 const MAX_CONFIRMED: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +22,7 @@ struct Reader {
 #[derive(Debug)]
 struct Batch {
     mark: u64,
-    /// When the question was sent.
+    /// When the ReadIndex request was sent.
     sent: Now,
     readers: Vec<Reader>,
 }
@@ -38,16 +38,16 @@ struct Confirmed {
 #[derive(Debug, Default)]
 pub(crate) struct Reads {
     arrived: Vec<Reader>,
-    /// A round is wanted even if nobody waits, so that stale reads have a recent bound.
+    /// Start a round even without readers, so that stale reads get a recent bound.
     wanted: bool,
     under_way: Option<Batch>,
     confirmed: VecDeque<Confirmed>,
-    /// When the latest question was sent whose index is applied here.
+    /// Send time of the latest ReadIndex request whose index is applied locally.
     fresh: Option<Now>,
 }
 
 impl Reads {
-    /// A linearizable read arrives.
+    /// Queues a linearizable read.
     pub(crate) fn arrive(&mut self, shared: &Shared, now: Now, ticket: Ticket) {
         self.arrived.push(Reader {
             ticket,
@@ -55,7 +55,7 @@ impl Reads {
         });
     }
 
-    /// How fresh the state is for a stale read; asks for a round when that is a while ago.
+    /// Returns the staleness bound, and requests a new round if it is older than a heartbeat interval.
     pub(crate) fn stale(&mut self, shared: &Shared, now: Now) -> Option<Now> {
         self.wanted |= self
             .fresh
@@ -63,7 +63,7 @@ impl Reads {
         self.fresh
     }
 
-    /// Begins a round if one is needed and none is under way; its mark.
+    /// Begins a round if one is needed and none is in flight. Returns its request id.
     pub(crate) fn begin(&mut self, shared: &mut Shared, now: Now) -> Option<u64> {
         if self.under_way.is_some() || (self.arrived.is_empty() && !self.wanted) {
             return None;
@@ -89,7 +89,7 @@ impl Reads {
             batch.sent
         };
         let Batch { readers, .. } = batch;
-        // Without readers it only bounds stale reads: when the state lags, earlier rounds do that well enough.
+        // A round without readers only bounds stale reads. While apply lags, earlier rounds do that well enough.
         if !readers.is_empty() || self.confirmed.len() < MAX_CONFIRMED {
             self.confirmed.push_back(Confirmed {
                 index,
@@ -99,7 +99,7 @@ impl Reads {
         }
     }
 
-    /// The core has refused the round; its readers. `None`: it is no round of ours.
+    /// Handles a refused round and returns its readers; `None` if the id is not that of the round in flight.
     pub(crate) fn refuse(&mut self, mark: u64) -> Option<Vec<Ticket>> {
         let batch = self.under_way.take_if(|batch| batch.mark == mark)?;
         Some(
@@ -111,7 +111,7 @@ impl Reads {
         )
     }
 
-    /// Everything up to `applied` is in the state: the reads that may be served now.
+    /// Returns the reads that may be served now that the state is applied up to `applied`.
     pub(crate) fn release(&mut self, applied: Index) -> Vec<Ticket> {
         let mut ready = Vec::new();
         let fresh = &mut self.fresh;
@@ -126,7 +126,7 @@ impl Reads {
         ready
     }
 
-    /// The reads that have waited too long.
+    /// Removes and returns the reads that timed out.
     pub(crate) fn expire(&mut self, now: Now) -> Vec<Ticket> {
         if self.deadline().is_none_or(|deadline| deadline > now) {
             return Vec::new();
@@ -144,7 +144,7 @@ impl Reads {
         late
     }
 
-    /// This member goes out of service: all readers.
+    /// Removes and returns all reads.
     pub(crate) fn abandon(&mut self) -> Vec<Ticket> {
         self.lists()
             .flat_map(std::mem::take)

@@ -1,4 +1,4 @@
-//! What the process's one log holds, for all its groups, and how it is encoded there.
+//! WAL records and their encoding.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -7,7 +7,7 @@ use quorate_raft::{Entry, LogStart, MemberId, Vote};
 use crate::proto::{self, CodecError};
 use crate::types::GroupId;
 
-/// One record.
+/// A record in the WAL that all groups share.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     /// A group's vote.
@@ -17,14 +17,14 @@ pub enum Record {
         /// Its vote.
         vote: Vote,
     },
-    /// A group's log begins after this.
+    /// A new start of a group's log, after compaction or a snapshot install.
     Start {
         /// The group.
         group: GroupId,
-        /// Where.
+        /// The position after which the log begins.
         start: LogStart,
     },
-    /// Entries of a group, consecutive; what was at or after the first is gone.
+    /// Consecutive entries of a group. They replace everything at or after the first index.
     Entries {
         /// The group.
         group: GroupId,
@@ -34,7 +34,7 @@ pub enum Record {
 }
 
 impl Record {
-    /// Its bytes in the log; the log adds checksums.
+    /// Encodes the record. The WAL adds checksums.
     pub fn encode(&self) -> Vec<u8> {
         let (group, kind) = match self {
             Record::Vote { group, vote } => (
@@ -66,7 +66,7 @@ impl Record {
         .encode_to_vec()
     }
 
-    /// What these bytes say.
+    /// Decodes a record.
     pub fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         // One copy, so that the commands in it share one allocation.
         let record = RecordProto::decode(Bytes::copy_from_slice(bytes))?;

@@ -1,4 +1,4 @@
-//! What a start makes of a disk: the groups, and the log for the shell's writer.
+//! Startup recovery: rebuilds the groups and the WAL writer from the disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,44 +22,44 @@ use crate::replay::{GroupLog, Replay};
 use crate::snapshot_file::SnapshotError;
 use crate::types::GroupId;
 
-/// What a start yields.
+/// The result of [`recover`].
 pub struct Recovered {
     /// All groups; damaged when anything failed verification.
     pub groups: Groups,
     /// The log; `None` when the member is damaged and writes nothing.
     pub log: Option<LogWriter>,
-    /// A torn tail that was cut off the log: what a crash amid a write leaves.
+    /// The torn tail that was truncated from the WAL, left by a crash during a write.
     pub torn: Option<TornTail>,
 }
 
-/// Why a member cannot start. Damage is no such reason: a damaged member serves its status.
+/// Why a member cannot start. Corruption is not such an error: a damaged member starts and serves its status.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// The times do not fit together.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// What is on the disk was written for later builds than this one.
+    /// The data requires a newer build.
     #[error(
         "the group was raised to feature level {level}, and this build knows {known}: start a later version again"
     )]
     Newer {
-        /// That of the group.
+        /// The group's feature level.
         level: u32,
-        /// That of this build.
+        /// This build's feature level.
         known: u32,
     },
-    /// The disk refused; it may be in order the next time.
+    /// An I/O error on the WAL, which may be transient.
     #[error(transparent)]
     Log(LogError),
-    /// The disk refused; it may be in order the next time.
+    /// An I/O error on the identity, which may be transient.
     #[error(transparent)]
     Identity(IdentityError),
-    /// The disk refused; it may be in order the next time.
+    /// Another I/O error, which may be transient.
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
 
-/// Reads what a crash or a shutdown left and makes the groups of it. `store` must have been opened after
+/// Recovers the groups after a crash or shutdown. `store` must have been opened after
 /// [`crate::open_identity`]. A snapshot whose installation was interrupted is finished before anything else.
 pub fn recover(
     config: Config,
@@ -121,7 +121,7 @@ impl From<SnapshotError> for Trouble {
     fn from(error: SnapshotError) -> Self {
         match error {
             SnapshotError::State(error) => error.into(),
-            // A part file that is gone while it is being installed will not come back.
+            // A part file that disappears during its installation is lost for good.
             SnapshotError::Io(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 Self::Error(error.into())
             }
@@ -149,7 +149,7 @@ fn read(
         return Err(Trouble::Damage("the log is missing".into()));
     }
     if identity.begun && !names.iter().any(|name| name == NEWEST) {
-        // Without it nobody knows how many segments went too.
+        // Without this file, missing segments cannot be detected.
         return Err(Trouble::Damage(format!(
             "the log's file `{NEWEST}` is missing"
         )));
@@ -170,7 +170,7 @@ fn read(
     for group in stored {
         groups.entry(group).or_default();
     }
-    // What is visible may so far have survived only in a cache; from here on it counts as durable.
+    // The visible state may exist only in a cache. Flush it, because it counts as durable from here on.
     store.flush()?;
     let mut starts = BTreeMap::new();
     for (group, log) in groups {

@@ -1,4 +1,4 @@
-//! What a restart makes of the log's records: each group's vote, where its log begins, and its entries.
+//! WAL replay: rebuilds each group's vote, log start and entries.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::log_writer::Marks;
 use crate::record::Record;
 use crate::types::GroupId;
 
-/// The log of all groups, as it is read.
+/// The state accumulated while the WAL is read.
 #[derive(Debug, Default)]
 pub(crate) struct Replay {
     pub groups: BTreeMap<GroupId, GroupLog>,
@@ -17,17 +17,17 @@ pub(crate) struct Replay {
     pub marks: Marks,
 }
 
-/// One group's part.
+/// One group's replayed log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupLog {
     pub vote: Vote,
     pub start: Position,
-    /// Consecutive, but where they begin is only known to fit `start` at the end: see [`GroupLog::finish`].
+    /// Consecutive entries. Only [`GroupLog::finish`] checks that they follow `start`.
     entries: Vec<Entry>,
 }
 
 impl Replay {
-    /// Takes one record in; the error says why it cannot be one of this log's.
+    /// Replays one record. Fails if it is undecodable or inconsistent.
     pub(crate) fn visit(&mut self, segment: u64, bytes: &[u8]) -> Result<(), String> {
         let record = Record::decode(bytes).map_err(|error| error.to_string())?;
         self.index.touch(segment);
@@ -79,7 +79,7 @@ impl GroupLog {
             return;
         };
         if first > end {
-            // A gap: what stood in it lies in a segment that was dropped. The start that allowed it comes later.
+            // A gap: the missing entries were in a dropped segment. The start record that allowed the drop comes later.
             self.entries.clear();
         } else {
             let kept = self.entries.partition_point(|entry| entry.index < first);
@@ -92,7 +92,7 @@ impl GroupLog {
         self.entries.last().map(|entry| entry.index + 1)
     }
 
-    /// The entries after `start`, or where some of them are missing.
+    /// Returns the vote, the start and the entries after it. Fails if entries are missing.
     pub(crate) fn finish(mut self) -> Result<(Vote, Position, Vec<Entry>), String> {
         let before = self
             .entries

@@ -1,8 +1,8 @@
-//! Requests that wait for their answer: writes on their way through the log, here or at the leader, and changes.
+//! Pending requests (writes, membership changes and transfers), and deduplication of forwarded commands.
 //!
-//! What an answer may say rests on one rule: **a command leaves this member at most once**. It is appended here, or
-//! sent to the leader once; after that only the log (or the leader's answer) can tell what became of it, and when
-//! neither does in time, nobody knows ([`Reply::Unknown`]).
+//! Invariant: **a command leaves this member at most once**. It is appended locally or forwarded to the leader once.
+//! After that, only the log or the leader's reply can decide its outcome. If neither does in time, the reply is
+//! [`Reply::Unknown`].
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::ask::{Refused, Reply};
 use crate::planted::planted;
 use crate::round::Shared;
 
-/// Who waits for the answer.
+/// The sender of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// A client or administrator of this member.
@@ -22,7 +22,7 @@ pub(crate) enum Origin {
     Member { from: MemberId, id: u64 },
 }
 
-/// What is waited for.
+/// The type of a pending request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Command,
@@ -33,11 +33,11 @@ pub(crate) enum Kind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// The core has been asked.
+    /// Passed to the Raft core.
     Asked,
-    /// It stands in the log here.
+    /// Appended to the local log.
     Proposed { index: Index, term: Term },
-    /// It was sent to the leader.
+    /// Forwarded to the leader.
     Forwarded { to: MemberId },
 }
 
@@ -50,20 +50,20 @@ struct Pending {
     deadline: Now,
 }
 
-/// An answer and who gets it.
+/// A reply and its recipient.
 pub(crate) type Answer = (Origin, Reply);
 
-/// All waiting requests of a group, by mark.
+/// A group's pending requests, by request id.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     pending: BTreeMap<u64, Pending>,
-    /// Proposals by index. Several may wait for one: an index is used again after a change of leaders.
+    /// Proposals by index. Several may share an index, because a new leader can reuse it.
     proposed: BTreeSet<(Index, u64)>,
     deadlines: BTreeSet<(Now, u64)>,
 }
 
 impl Requests {
-    /// Takes a request in, if there is room, and gives it a mark.
+    /// Admits a request if the limits allow it, and returns its request id.
     pub(crate) fn admit(
         &mut self,
         shared: &mut Shared,
@@ -88,14 +88,14 @@ impl Requests {
         Ok(mark)
     }
 
-    /// The command was sent to the leader.
+    /// Records that the command was forwarded to the leader.
     pub(crate) fn forwarded(&mut self, mark: u64, to: MemberId) {
         if let Some(pending) = self.pending.get_mut(&mark) {
             pending.place = Place::Forwarded { to };
         }
     }
 
-    /// To whom, and under which mark, the latest request was sent, if it is this client's.
+    /// The target and id of the latest request, if it belongs to `ticket` and was forwarded.
     pub(crate) fn latest_forwarded(&self, ticket: Ticket) -> Option<(MemberId, u64)> {
         let (mark, pending) = self.pending.last_key_value()?;
         match pending.place {
@@ -106,7 +106,7 @@ impl Requests {
         }
     }
 
-    /// The core has put it into the log.
+    /// Records that the Raft core appended the request.
     pub(crate) fn proposed(&mut self, mark: u64, index: Index, term: Term) {
         if let Some(pending) = self.pending.get_mut(&mark) {
             pending.place = Place::Proposed { index, term };
@@ -114,7 +114,7 @@ impl Requests {
         }
     }
 
-    /// The core has refused it. `None`: no such request.
+    /// Completes a request that the Raft core refused. Returns `None` if it is not pending.
     pub(crate) fn refused(
         &mut self,
         shared: &mut Shared,
@@ -129,7 +129,7 @@ impl Requests {
         Some((pending.origin, Reply::Refused(refused)))
     }
 
-    /// The transfer has ended.
+    /// Completes a leadership transfer request.
     pub(crate) fn transferred(
         &mut self,
         shared: &mut Shared,
@@ -144,7 +144,7 @@ impl Requests {
         Some((self.remove(shared, mark)?.origin, reply))
     }
 
-    /// The leader has answered a forwarded command. Only whom it was sent to can.
+    /// Completes a forwarded command. Only the member that it was forwarded to may reply.
     pub(crate) fn answered(
         &mut self,
         shared: &mut Shared,
@@ -162,7 +162,7 @@ impl Requests {
         Some((self.remove(shared, mark)?.origin, reply))
     }
 
-    /// These entries are committed: a proposal whose index got another term's entry will never be applied.
+    /// Refuses proposals whose index was committed with another term's entry. They will never be applied.
     pub(crate) fn committed(
         &mut self,
         shared: &mut Shared,
@@ -188,7 +188,7 @@ impl Requests {
         )
     }
 
-    /// The command at an index was applied.
+    /// Completes the command that was applied at `index` in `term`.
     pub(crate) fn applied(
         &mut self,
         shared: &mut Shared,
@@ -202,7 +202,7 @@ impl Requests {
         Some((self.remove(shared, mark)?.origin, reply()))
     }
 
-    /// A configuration that is not joint was applied at `index`: changes up to it are finished.
+    /// Completes the membership changes up to `index`, where a non-joint configuration was applied.
     pub(crate) fn settled(&mut self, shared: &mut Shared, index: Index) -> Vec<Answer> {
         let is_change = |mark: &u64| {
             self.pending
@@ -217,7 +217,7 @@ impl Requests {
         self.remove_all(shared, done, &Reply::Done)
     }
 
-    /// A snapshot took the place of the log up to `index`: what became of proposals in it cannot be told.
+    /// Fails the proposals that a snapshot at `index` covers. Their outcome is unknown.
     pub(crate) fn covered(&mut self, shared: &mut Shared, index: Index) -> Vec<Answer> {
         let covered: Vec<u64> = self.at(0..=index).map(|(.., mark)| mark).collect();
         let reply = if planted!(CoveredIsRefused) {
@@ -228,13 +228,13 @@ impl Requests {
         self.remove_all(shared, covered, &reply)
     }
 
-    /// The connection to a member broke: commands sent to it may or may not have come.
+    /// Fails the commands forwarded to an unreachable member. They may or may not have arrived.
     pub(crate) fn unreachable(&mut self, shared: &mut Shared, to: MemberId) -> Vec<Answer> {
         let sent = self.forwarded_to(to);
         self.remove_all(shared, sent, &Reply::Unknown)
     }
 
-    /// The marks of commands that were sent to a member and not answered.
+    /// The ids of pending commands that were forwarded to `to`.
     pub(crate) fn forwarded_to(&self, to: MemberId) -> Vec<u64> {
         let sent = self
             .pending
@@ -243,7 +243,7 @@ impl Requests {
         sent.map(|(mark, _)| *mark).collect()
     }
 
-    /// Answers what has waited too long.
+    /// Fails the requests that timed out.
     pub(crate) fn expire(&mut self, shared: &mut Shared, now: Now) -> Vec<Answer> {
         let late: Vec<u64> = self
             .deadlines
@@ -254,7 +254,7 @@ impl Requests {
         self.remove_all(shared, late, &Reply::Unknown)
     }
 
-    /// This member goes out of service: nobody will be told here what becomes of what waits.
+    /// Fails all requests with an unknown outcome, because this member goes out of service.
     pub(crate) fn abandon(&mut self, shared: &mut Shared) -> Vec<Answer> {
         let all: Vec<u64> = self.pending.keys().copied().collect();
         self.remove_all(shared, all, &Reply::Unknown)
@@ -296,7 +296,7 @@ impl Requests {
     }
 }
 
-/// Why a command was not taken, in words that a client (and another member) understands.
+/// Maps a Raft refusal to the refusal that clients and forwarding members understand.
 pub(crate) fn plain(reason: Refusal) -> Refused {
     match reason {
         Refusal::NotLeader(hint) => Refused::NoLeader { hint },
@@ -306,24 +306,23 @@ pub(crate) fn plain(reason: Refusal) -> Refused {
     }
 }
 
-/// Which copy of a forwarded command came. Networks repeat messages, and an answer must hold for every copy.
+/// Whether a forwarded command is a duplicate. The network may duplicate messages, and a reply must hold for every copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Copy {
-    /// No other was taken here, and none will be but this one.
+    /// The first copy. No other copy was or will be accepted.
     First,
-    /// One was seen before; its answer stands.
+    /// A copy was seen before, and its reply stands.
     Again,
-    /// An earlier one may have been taken, so this one can be neither taken nor refused.
+    /// An earlier copy may have been accepted, so this one can be neither accepted nor refused.
     Unknown,
 }
 
-/// The forwarded commands that came lately, per sender, in the latest term that this member led in this life. It
-/// outlives the leadership: a copy that comes after it must not be refused when the first is in the log. A transport
-/// of streams never delivers twice; a network that does is only recognised within the latest [`Seen::KEPT`] of a
-/// sender.
+/// Recently forwarded command ids per sender, for the latest term that this process led. The ids outlive the leadership,
+/// because a late copy must not be refused when the first is in the log. The stream transport never duplicates. On a
+/// network that does, only the latest [`ForwardDedup::MAX_IDS_PER_SENDER`] ids of a sender are recognised.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
-    /// The term in which this life began: an earlier life may have led it, or any before it.
+    /// The term at startup. Before the restart, this member may have led this or any earlier term.
     began_in: Term,
     term: Term,
     by: BTreeMap<MemberId, Recent>,
@@ -346,13 +345,13 @@ impl Seen {
         }
     }
 
-    /// Which copy this is of a command that was sent to the leader of `term`, which this member is if it `leads`.
+    /// Classifies a command sent to the leader of `term`. `is_leader` is true if this member is that leader now.
     pub(crate) fn copy(&mut self, leads: bool, term: Term, from: MemberId, id: u64) -> Copy {
         if leads && term > self.term {
             (self.term, self.by) = (term, BTreeMap::new());
         }
         if term != self.term {
-            // Of a term that this life never led, or led before any command came: nothing of it was taken.
+            // In a newer term, nothing was accepted here. For an older term, that is no longer known.
             return if term > self.term.max(self.began_in) {
                 Copy::First
             } else {
@@ -521,7 +520,7 @@ mod tests {
         assert_eq!(
             seen.copy(false, 3, b, 7),
             Copy::Unknown,
-            "an earlier life may have led"
+            "may have led before the restart"
         );
         assert_eq!(seen.copy(false, 6, b, 7), Copy::First, "never led");
         assert_eq!(seen.copy(true, 7, b, 9), Copy::First, "another term");

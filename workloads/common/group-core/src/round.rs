@@ -1,5 +1,4 @@
-//! What all groups of a member share while a round of inputs is taken in: limits, marks, the round's log records and
-//! messages.
+//! State that all groups share during a round of inputs: admission limits, request ids, WAL records and outgoing messages.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,10 +15,10 @@ use crate::record::Record;
 use crate::types::GroupId;
 use crate::work::Task;
 
-/// How many senders' addresses are remembered that no configuration holds.
+/// Maximum number of remembered sender contacts.
 const MAX_HEARD: usize = 1024;
 
-/// Shared by all groups, for as long as the process lives.
+/// State shared by all groups for the lifetime of the process.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub config: Config,
@@ -28,20 +27,20 @@ pub(crate) struct Shared {
     pub id: MemberId,
     pub fitness: Watch,
     pub load: Load,
-    /// Marks requests towards the core and other members. Begins at random in each life: an answer meant for an
-    /// earlier life finds nobody.
+    /// The last id given to a request to the Raft core or a peer. It starts at a random value, so that a reply from
+    /// before a restart matches nothing.
     next_mark: u64,
-    /// Where senders say they are, for answers to those that no configuration here holds yet.
+    /// Contacts that senders report, for replying to members that are not in any local configuration yet.
     heard: BTreeMap<MemberId, Contact>,
-    /// The number of the [`Effect::Log`] that this round will give out if it writes anything.
+    /// The id of this round's [`Effect::Log`], if the round writes anything.
     pub write: WriteId,
     pub records: Vec<Record>,
     pub sends: Vec<Effect>,
-    /// What the disk was found to have lost in this round.
+    /// Describes acknowledged data that this round found missing from the disk.
     pub lost: Option<String>,
 }
 
-/// What waits in all groups together.
+/// Pending requests across all groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Load {
     pub requests: usize,
@@ -66,12 +65,11 @@ impl Shared {
         }
     }
 
-    /// Time passes.
     pub(crate) fn pass(&mut self, now: Now) {
         self.fitness.pass(now, &self.config);
     }
 
-    /// Looks at how fit this member is; true when that changed.
+    /// Re-evaluates this member's degradation. Returns true if it changed.
     pub(crate) fn judge(&mut self) -> bool {
         self.fitness.judge(&self.config)
     }
@@ -81,7 +79,7 @@ impl Shared {
         self.next_mark
     }
 
-    /// Takes a request of so many bytes in, or says which queue is full.
+    /// Admits a request of `bytes` bytes, or names the limit that is reached.
     pub(crate) fn admit(&mut self, bytes: usize) -> Result<(), Refused> {
         let Config {
             max_pending_requests,
@@ -104,7 +102,7 @@ impl Shared {
         Ok(())
     }
 
-    /// A request that was admitted has been answered.
+    /// Releases the capacity of a completed request.
     pub(crate) fn discharge(&mut self, bytes: usize) {
         self.load.requests = self.load.requests.saturating_sub(1);
         self.load.bytes = self.load.bytes.saturating_sub(bytes);
@@ -169,7 +167,7 @@ impl Round<'_> {
         });
     }
 
-    /// Notes in the log that the group's log begins after `index`.
+    /// Records in the WAL that the group's log begins after `index`.
     pub(crate) fn log_start(&mut self, index: Index, term: u64) {
         let start = LogStart {
             index,

@@ -1,5 +1,5 @@
-//! Client sessions: a retried write is applied once (thesis, section 6.3). The table is part of the replicated
-//! state; whether a session has expired is decided by the log alone, so that every member decides alike.
+//! Client sessions, which apply a retried write only once (thesis, section 6.3). The session table is replicated state.
+//! Expiry depends only on the log, so all members agree on it.
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -14,14 +14,14 @@ use crate::proto::{self, CodecError};
 use crate::types::GroupId;
 use crate::types::Outcome;
 
-/// How many expired sessions one command removes: bounds what a command costs after a long silence.
+/// Maximum number of expired sessions that one command removes. Bounds a command's cost after a long idle period.
 const MAX_EXPIRED: usize = 64;
 
-/// What is to become of a session's write.
+/// Whether a session's write must be applied.
 pub(crate) enum Verdict {
-    /// It is new: apply it, then [`Sessions::keep`] its outcome.
+    /// The write is new. Apply it, then call [`Sessions::cache_outcome`].
     Apply(Session),
-    /// It is not to be applied; this is the answer.
+    /// The write must not be applied. Reply with this outcome.
     Answered(Outcome),
 }
 
@@ -55,9 +55,9 @@ pub(crate) struct Sessions<'t, 'b> {
 }
 
 impl Sessions<'_, '_> {
-    /// Moves the session clock on to a command's time and removes what has expired by then, oldest deadline first.
-    /// The time is counted from where the clock stood when the leader's term began: every entry of an earlier term
-    /// was made before that leader was elected, so the clock is never ahead of the time that has really passed.
+    /// Advances the session clock to a command's time and removes expired sessions, oldest deadline first. The time is
+    /// relative to the clock at the start of the leader's term. Every entry of an earlier term was created before that
+    /// leader was elected, so the clock never runs ahead of real time.
     pub(crate) fn advance(&mut self, led_ms: u64) -> Result<(), StateError> {
         let time = self.meta.term_began_ms.saturating_add(led_ms);
         self.meta.clock_ms = self.meta.clock_ms.max(time);
@@ -81,7 +81,7 @@ impl Sessions<'_, '_> {
         Ok(())
     }
 
-    /// Opens a session whose id is the index of the entry that opens it: never used twice.
+    /// Opens a session. Its id is the entry's log index, so ids are never reused.
     pub(crate) fn open(&mut self, index: u64, lifetime_ms: u64, max_sessions: u64) -> Outcome {
         if self.meta.sessions >= max_sessions {
             return Outcome::SessionsFull;
@@ -113,7 +113,7 @@ impl Sessions<'_, '_> {
         Ok(Outcome::Closed)
     }
 
-    /// Judges a write by its number. Every write of a living session renews it.
+    /// Checks a write's sequence number. Every write renews a live session.
     pub(crate) fn judge(&mut self, write: &InSession) -> Result<Verdict, StateError> {
         let Some(session) = self.live(write.id)? else {
             return Ok(Verdict::Answered(Outcome::SessionGone));
@@ -131,7 +131,7 @@ impl Sessions<'_, '_> {
                 let outcome = kept
                     .outcome
                     .clone()
-                    .ok_or_else(|| damaged(self.group, "a kept answer is missing"))?;
+                    .ok_or_else(|| damaged(self.group, "a session's cached outcome is missing"))?;
                 Outcome::try_from(outcome).map_err(|error| damaged(self.group, error))?
             }
             _ => return Ok(Verdict::Apply(session)),
@@ -140,7 +140,7 @@ impl Sessions<'_, '_> {
         Ok(Verdict::Answered(outcome))
     }
 
-    /// Keeps the outcome of a write that was applied, for its retry.
+    /// Caches an applied write's outcome for retries.
     pub(crate) fn keep(&mut self, write: &InSession, mut session: Session, outcome: &Outcome) {
         let digest = write.digest.clone();
         session.kept = Some(Kept {

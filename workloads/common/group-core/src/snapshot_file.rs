@@ -1,14 +1,14 @@
-//! A group's state as one file, to be sent to a member whose log is too old.
+//! The snapshot file format: a group's state in one file, for a follower that needs compacted entries.
 //!
 //! ```text
 //! 0   magic "QUORSNAP"
 //! 8   frames: length of the content (4 bytes), CRC-32 of the content, content
-//!     the first: kind 0, then the format version and where the state stands
+//!     the first: kind 0, then the format version and the applied metadata
 //!     then:      kind 1, then pairs: length and bytes of the key, length and bytes of the value
 //!     the last:  kind 2, then how many pairs there were (8 bytes)
 //! ```
-//! Keys are without the group's number. Integers are little-endian. It holds the machine's keys, the sessions, the
-//! removed identities and the configuration; never a vote, never an identity.
+//! Keys omit the group id. Integers are little-endian. The file holds the state machine's keys, the sessions, the removed
+//! members and the configuration. It never holds a vote or this member's identity.
 
 use std::io;
 use std::path::Path;
@@ -42,21 +42,21 @@ pub(crate) const SPACES: [Space; 4] = [
 /// Why a snapshot file could not be written or read.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("snapshot file: {0}")]
     Io(#[from] io::Error),
     /// The state could not be read.
     #[error(transparent)]
     State(#[from] StateError),
-    /// The file is not what its checksums say.
+    /// The file is corrupt.
     #[error("snapshot file: {0}")]
     Damaged(String),
-    /// Another snapshot is becoming the state just now.
+    /// Another snapshot is being installed.
     #[error("a snapshot is being installed")]
     Installing,
 }
 
-/// Writes the state that `view` shows, durably. The file gets its name only when it is whole.
+/// Durably writes the state in `view`. The file gets its final name only when it is complete.
 pub(crate) fn write(
     disk: &dyn FileSystem,
     view: &dyn Read,
@@ -197,14 +197,13 @@ pub(crate) fn verify(
     }
     if reader.meta.applied != expected.meta {
         return Err(SnapshotError::Damaged(
-            "it is of another place in the log than was said".into(),
+            "its log position differs from the offer".into(),
         ));
     }
     Ok(())
 }
 
-/// Goes through a verified file: each frame's pairs at a time, as keys with their space's byte. Answers where the
-/// state stands.
+/// Passes each frame's pairs of a verified file to `visit`, and returns the metadata. Keys include their key space byte.
 pub(crate) fn load(
     disk: &dyn FileSystem,
     path: &Path,
@@ -241,7 +240,7 @@ impl Reader {
         };
         if reader.take(MAGIC.len())? != MAGIC[..] {
             return Err(SnapshotError::Damaged(
-                "it does not begin like a snapshot".into(),
+                "it has the wrong magic number".into(),
             ));
         }
         match reader.frame()? {
@@ -258,24 +257,24 @@ impl Reader {
         Ok(reader)
     }
 
-    /// The pairs of the next frame; `None` after the last, when everything is as it should be.
+    /// The pairs of the next frame, or `None` after a valid trailer.
     fn next(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, SnapshotError> {
         match self.frame()? {
             (PAIRS, content) => {
                 let pairs = pairs(content)
-                    .ok_or_else(|| SnapshotError::Damaged("a frame ends amid a pair".into()))?;
+                    .ok_or_else(|| SnapshotError::Damaged("a frame ends inside a key-value pair".into()))?;
                 self.count += pairs.len() as u64;
                 Ok(Some(pairs))
             }
             (TRAILER, content) => {
                 if content.as_ref() != self.count.to_le_bytes() {
                     return Err(SnapshotError::Damaged(
-                        "it does not hold as many pairs as it says".into(),
+                        "its pair count does not match the trailer".into(),
                     ));
                 }
                 if self.offset != self.size {
                     return Err(SnapshotError::Damaged(
-                        "there is something after its end".into(),
+                        "it has data after the trailer".into(),
                     ));
                 }
                 Ok(None)
@@ -301,7 +300,7 @@ impl Reader {
     }
 
     fn take(&mut self, len: usize) -> Result<Bytes, SnapshotError> {
-        // Before anything is allocated for a length that may be garbage.
+        // Check the length before allocating, because it may be corrupt.
         if len as u64 > self.size - self.offset {
             return Err(SnapshotError::Damaged(format!(
                 "it ends too early, at byte {}",

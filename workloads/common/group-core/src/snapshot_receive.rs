@@ -1,5 +1,5 @@
-//! Receiving a snapshot: opened, filled piece by piece in order, installed when it is whole. A part file survives
-//! a restart, so receiving goes on where it was.
+//! Receives a snapshot: writes its chunks in order to a part file and installs the complete file. The part file survives
+//! a restart, so the transfer can resume.
 
 use std::collections::VecDeque;
 
@@ -8,10 +8,10 @@ use quorate_raft::MemberId;
 
 use crate::types::SnapshotFile;
 
-/// How many pieces may wait for the disk.
+/// Maximum number of chunks that wait for the disk.
 const MAX_QUEUED: usize = 64;
 
-/// What is to be done.
+/// An action for the group to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Open the part file.
@@ -19,13 +19,13 @@ pub(crate) enum Action {
         from: MemberId,
         snapshot: SnapshotFile,
     },
-    /// Ask for more.
+    /// Request the data from `offset` on.
     Want {
         to: MemberId,
         snapshot: SnapshotFile,
         offset: u64,
     },
-    /// Write a piece.
+    /// Write a chunk.
     Write {
         snapshot: SnapshotFile,
         offset: u64,
@@ -37,7 +37,7 @@ pub(crate) enum Action {
 enum Reception {
     Opening,
     Receiving,
-    /// Everything is here.
+    /// All chunks are written.
     Whole,
     Installing,
 }
@@ -47,22 +47,22 @@ struct Incoming {
     from: MemberId,
     snapshot: SnapshotFile,
     reception: Reception,
-    /// What is in the part file.
+    /// Bytes in the part file.
     have: u64,
     queue: VecDeque<Bytes>,
-    /// Bytes in the queue, and in the piece that is being written.
+    /// Bytes in the queue and in the chunk being written.
     queued: u64,
     writing: bool,
 }
 
-/// What a group is receiving: one snapshot at a time.
+/// A group's snapshot receiver. It handles one snapshot at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
     current: Option<Incoming>,
 }
 
 impl Receiver {
-    /// A leader offers a snapshot that is wanted.
+    /// Handles the offer of a snapshot that this member needs.
     pub(crate) fn offered(&mut self, from: MemberId, snapshot: SnapshotFile) -> Option<Action> {
         if let Some(current) = &mut self.current {
             if current.snapshot == snapshot {
@@ -99,7 +99,7 @@ impl Receiver {
         current.progress(have)
     }
 
-    /// A piece came. Out of order, damaged or too much: it is dropped, and will be asked for again.
+    /// Handles a chunk. An out-of-order, corrupt or excess chunk is dropped and requested again later.
     pub(crate) fn chunk(
         &mut self,
         from: MemberId,
@@ -126,7 +126,7 @@ impl Receiver {
         current.write()
     }
 
-    /// A piece was written.
+    /// Handles a completed chunk write.
     pub(crate) fn written(&mut self, snapshot: &SnapshotFile, have: u64) -> Vec<Action> {
         let Some(current) = self
             .current
@@ -145,7 +145,7 @@ impl Receiver {
         want.into_iter().chain(current.write()).collect()
     }
 
-    /// The snapshot that may be installed now, if it is whole.
+    /// The snapshot, if it is complete and ready to install.
     pub(crate) fn whole(&self) -> Option<&SnapshotFile> {
         self.current
             .as_ref()
@@ -153,7 +153,7 @@ impl Receiver {
             .map(|current| &current.snapshot)
     }
 
-    /// The whole snapshot is being installed.
+    /// Starts installing the complete snapshot.
     pub(crate) fn install(&mut self) -> Option<SnapshotFile> {
         let current = self
             .current
@@ -163,16 +163,14 @@ impl Receiver {
         Some(current.snapshot.clone())
     }
 
-    /// The disk failed to open or write the part file, the file was damaged, or it is installed or wanted no more:
-    /// whom it came from.
+    /// Ends the transfer because the snapshot is installed, corrupt or no longer needed. Returns its sender and file.
     pub(crate) fn end(&mut self) -> Option<(MemberId, SnapshotFile)> {
         self.current
             .take()
             .map(|current| (current.from, current.snapshot))
     }
 
-    /// A file task failed: the snapshot is received anew when it is offered again. What is being installed is past
-    /// that.
+    /// Abandons the transfer after a file task failed; the next offer restarts it. A complete snapshot is unaffected.
     pub(crate) fn failed(&mut self) {
         self.current.take_if(|current| {
             matches!(current.reception, Reception::Opening | Reception::Receiving)
@@ -316,7 +314,7 @@ mod tests {
         assert_eq!(
             receiver.offered(MemberId(2), file(1)),
             None,
-            "the piece that is being written answers"
+            "the pending chunk write sends the response"
         );
         assert_eq!(receiver.written(&file(1), 10), [want(MemberId(2), 10)]);
         assert_eq!(receiver.offered(FROM, file(1)), Some(want(FROM, 10)));

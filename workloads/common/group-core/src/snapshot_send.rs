@@ -1,8 +1,8 @@
-//! Sending snapshots to members whose log is too old: offered, asked for piece by piece, resumed after a loss.
+//! Sends snapshots to followers that need compacted entries, in chunks with flow control and resumption.
 //!
-//! The receiver's [`PeerBody::SnapshotWant`](crate::PeerBody::SnapshotWant) is offer's answer and acknowledgement
-//! in one. What gets lost is repaired by time alone: without progress the offer is repeated, and its answer says
-//! where to go on.
+//! The receiver's [`PeerBody::SnapshotWant`](crate::PeerBody::SnapshotWant) is both the response to an offer and the
+//! acknowledgement of chunks. Only a timeout repairs losses: without progress the offer is repeated, and the response
+//! gives the offset to resume from.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,47 +13,47 @@ use quorate_raft::{Index, MemberId, Now};
 
 use crate::types::SnapshotFile;
 
-/// A transfer is given up after so many offers without progress; the core asks for another when the member is
-/// heard again.
+/// A transfer is aborted after this many offers without progress. The Raft core requests another snapshot when the
+/// follower responds again.
 const MAX_OFFERS: u32 = 30;
 
-/// A disk that did not take a snapshot (it is full, say) is spared another try for so many times [`Pace::retry`]: each
-/// fills what is left of it for a moment.
+/// After a failed snapshot write, the next attempt waits this multiple of [`SendConfig::retry`]. On a nearly full disk,
+/// each attempt briefly fills the remaining space.
 const SPARED: u32 = 5;
 
-/// What is to be done.
+/// An action for the group to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Write a snapshot file.
     Take,
     /// Offer a snapshot.
     Offer(MemberId, Arc<SnapshotFile>),
-    /// Read a piece.
+    /// Read a chunk.
     Read {
         to: MemberId,
         snapshot: Arc<SnapshotFile>,
         offset: u64,
         len: usize,
     },
-    /// Send a piece.
+    /// Send a chunk.
     Chunk {
         to: MemberId,
         snapshot: Arc<SnapshotFile>,
         offset: u64,
         data: Bytes,
     },
-    /// Tell the core.
+    /// Report the end of the transfer to the Raft core.
     Done { to: MemberId, index: Option<Index> },
     /// Remove a file.
     Remove(Arc<SnapshotFile>),
 }
 
-/// Sizes and times.
+/// Flow control and retry settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
-    /// Bytes of a piece.
+    /// Chunk size in bytes.
     pub chunk: usize,
-    /// Pieces under way.
+    /// Maximum number of chunks in flight.
     pub window: usize,
     /// How long to wait for progress.
     pub retry: Duration,
@@ -62,18 +62,18 @@ pub(crate) struct Pace {
 #[derive(Debug)]
 struct Transfer {
     snapshot: Arc<SnapshotFile>,
-    /// The receiver has everything before it.
+    /// The receiver has all bytes before this offset.
     acked: u64,
-    /// Everything before it was sent.
+    /// All bytes before this offset were sent.
     sent: u64,
-    /// A piece is being read.
+    /// A chunk read is in progress.
     reading: bool,
-    /// How often it was offered without progress since; more than 0: the next answer says where to go on.
+    /// Offers sent without progress. If nonzero, the next response sets the offset to resume from.
     offers: u32,
     retry_at: Now,
 }
 
-/// All that is being sent for a group.
+/// A group's outgoing snapshot transfers.
 #[derive(Debug, Default)]
 pub(crate) struct Sender {
     /// The latest snapshot on disk.
@@ -81,9 +81,9 @@ pub(crate) struct Sender {
     /// Earlier ones that may still be in use.
     old: Vec<Arc<SnapshotFile>>,
     taking: bool,
-    /// None is written for a member before this.
+    /// No snapshot is written for a follower before this time.
     spared_until: Now,
-    /// Who waits for a snapshot to be written, and which index it must reach.
+    /// Followers that wait for a snapshot to be written, with the minimum index that each needs.
     waiting: BTreeMap<MemberId, Index>,
     transfers: BTreeMap<MemberId, Transfer>,
 }
@@ -103,7 +103,7 @@ impl Sender {
             .filter(|file| file.meta.index >= at_least)
         {
             Some(file) => vec![self.offer(to, file, now, pace)],
-            // The core asks again when it hears the member.
+            // The Raft core asks again when the follower next responds.
             None if now < self.spared_until => vec![Action::Done { to, index: None }],
             None => {
                 self.waiting.insert(to, at_least);
@@ -137,7 +137,7 @@ impl Sender {
             .collect()
     }
 
-    /// It could not be written: those who wait are asked for again.
+    /// Handles a failed snapshot write by failing the transfers that wait for it. The Raft core requests them again.
     pub(crate) fn not_taken(&mut self, now: Now, pace: Pace) -> Vec<Action> {
         self.taking = false;
         self.spared_until = now + pace.retry * SPARED;
@@ -147,7 +147,7 @@ impl Sender {
             .collect()
     }
 
-    /// A receiver says how far it is.
+    /// Handles a receiver's `SnapshotWant`.
     pub(crate) fn wanted(
         &mut self,
         from: MemberId,
@@ -183,7 +183,7 @@ impl Sender {
         self.go_on(from, pace)
     }
 
-    /// A piece was read.
+    /// Handles a completed chunk read.
     pub(crate) fn read(
         &mut self,
         to: MemberId,
@@ -201,7 +201,7 @@ impl Sender {
         };
         transfer.reading = false;
         let mut actions = Vec::new();
-        // Else it went back while the piece was read.
+        // Drop the chunk if the transfer was rewound during the read.
         if transfer.sent == offset && !data.is_empty() {
             transfer.sent += data.len() as u64;
             actions.push(Action::Chunk {
@@ -229,8 +229,8 @@ impl Sender {
         vec![Action::Done { to, index: None }]
     }
 
-    /// Repeats offers that had no effect, gives up those that had none for long, removes files that nobody needs:
-    /// the log goes back to `log_start`.
+    /// Repeats offers for stalled transfers, aborts those with too many offers, and removes unused files. A snapshot
+    /// older than `log_start` is outdated.
     pub(crate) fn tick(&mut self, now: Now, log_start: Index, pace: Pace) -> Vec<Action> {
         let late = self
             .transfers
@@ -261,7 +261,7 @@ impl Sender {
         actions
     }
 
-    /// This member leads no more.
+    /// Drops all transfers, because this member is no longer the leader.
     pub(crate) fn stop(&mut self) {
         self.transfers.clear();
         self.waiting.clear();
@@ -275,7 +275,7 @@ impl Sender {
             .min()
     }
 
-    /// The lowest index of what is being sent: the log should be kept from there on if it can be.
+    /// The lowest index of the snapshots being sent. The log should be retained from there if possible.
     pub(crate) fn lowest(&self) -> Option<Index> {
         self.transfers
             .values()
@@ -435,7 +435,7 @@ mod tests {
             sender.tick(secs(1), 0, PACE),
             [Action::Offer(TO, snapshot.clone())]
         );
-        // The receiver has lost what it had; the piece that is being read is of no use.
+        // The receiver lost data, so the chunk being read is useless.
         assert_eq!(sender.wanted(TO, &snapshot, Some(3), secs(1), PACE), []);
         assert_eq!(sender.read(TO, &snapshot, 10, data(10), PACE), [read(3)]);
     }
@@ -484,7 +484,7 @@ mod tests {
         let mut sender = Sender::default();
         sender.need(TO, 5, secs(0), PACE);
         assert_eq!(sender.not_taken(secs(0), PACE), [done(None)]);
-        assert_eq!(sender.need(TO, 5, secs(4), PACE), [done(None)], "spared");
+        assert_eq!(sender.need(TO, 5, secs(4), PACE), [done(None)], "backing off");
         assert_eq!(sender.need(TO, 5, secs(5), PACE), [Action::Take]);
         assert!(!sender.not_taken(secs(5), PACE).is_empty());
         let (mut sender, snapshot) = offered();

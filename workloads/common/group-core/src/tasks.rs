@@ -1,5 +1,5 @@
-//! Carrying out a [`Task`] over the seams, synchronously: the shell does it on its threads, the simulator in its
-//! event loop.
+//! Runs a [`Task`] synchronously against the file system and state store. The runtime calls it on worker threads, and
+//! the simulator in its event loop.
 
 use bytes::Bytes;
 use quorate_store::{Disk, FileSystem, StateError, StateStore};
@@ -14,7 +14,7 @@ use crate::types::GroupId;
 use crate::types::SnapshotFile;
 use crate::work::{Task, TaskResult};
 
-/// What a task works on.
+/// The resources that a task uses.
 pub struct Context<'a> {
     /// The disk.
     pub disk: &'a Disk,
@@ -28,7 +28,7 @@ pub struct Context<'a> {
     pub group: GroupId,
 }
 
-/// Carries out a task. Blocks on the disk; never panics on what it finds there.
+/// Runs a task. Blocks on the disk, and never panics on corrupt data.
 pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
     let (kind, disk, group) = (task.kind(), &**context.disk, context.group);
     let done = match task {
@@ -108,7 +108,7 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
     }
 }
 
-/// A full disk is no damage: a member must not be replaced, and its disk wiped, for one.
+/// Classifies a state store error. An I/O error such as a full disk is not corruption, and must not get the disk wiped.
 fn state_failed(error: &StateError) -> TaskResult {
     match error {
         StateError::Io(_) => TaskResult::Unusable(error.to_string()),
@@ -149,7 +149,7 @@ fn read_chunk(
     Ok(data.into())
 }
 
-/// Opens the part file of a snapshot, or goes on with the one that is there; parts of others go.
+/// Opens or resumes a snapshot's part file, and removes other part files. Returns the bytes already present.
 fn open_part(
     disk: &dyn FileSystem,
     group: GroupId,
@@ -210,7 +210,7 @@ fn install_result(context: &Context<'_>, snapshot: SnapshotFile) -> TaskResult {
         },
         Err(SnapshotError::State(error)) => state_failed(&error),
         Err(error) => match crate::meta::Installing::read(context.store, context.group) {
-            // The state is half of each: only a start can finish it.
+            // The state is partly replaced. Only recovery at the next start can finish it.
             Ok(Some(_)) if matches!(error, SnapshotError::Io(_)) => {
                 TaskResult::Unusable(error.to_string())
             }
@@ -230,7 +230,7 @@ fn install_result(context: &Context<'_>, snapshot: SnapshotFile) -> TaskResult {
     }
 }
 
-/// Whoever comes next on this disk needs as much again, and space to grow.
+/// Checks that twice the data size is free. The new identity needs as much space again, plus room to grow.
 fn room_for_another(disk: &dyn FileSystem) -> Result<(), String> {
     let sizes = identity::held(disk).and_then(|held| Ok((held, disk.available()?)));
     let (held, free) = sizes.map_err(|error| error.to_string())?;

@@ -1,4 +1,4 @@
-//! What several unit tests need.
+//! Helpers shared by unit tests.
 
 use quorate_raft::{Configuration, Contact, MemberId};
 

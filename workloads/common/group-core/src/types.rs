@@ -1,44 +1,44 @@
-//! The words that all of this crate shares.
+//! Types shared across the crate: group ids, snapshot files and command outcomes.
 
 use bytes::Bytes;
 use quorate_raft::SnapshotMeta;
 
-/// The number of a group inside its cluster.
+/// The id of a group within its cluster.
 pub type GroupId = u64;
 
 /// A snapshot file on this member's disk (or on the sender's).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotFile {
-    /// What it covers.
+    /// The log position and configuration that it covers.
     pub meta: SnapshotMeta,
     /// Its length in bytes.
     pub size: u64,
-    /// The CRC-32 of all of it.
+    /// The CRC-32 of the whole file.
     pub crc: u32,
 }
 
-/// What came of an applied command.
+/// The result of an applied command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The state machine's answer: the first one, however often the write was retried.
+    /// The state machine's response. Retries get the response of the first attempt.
     Answer(Bytes),
     /// A session was opened.
     Opened {
-        /// Its id.
+        /// The session id.
         session: u64,
-        /// How long it lives after its last write.
+        /// How long the session lives after its last write.
         lifetime_ms: u64,
     },
     /// A session was closed.
     Closed,
     /// The session is unknown or has expired; nothing was applied.
     SessionGone,
-    /// The number is lower than the session's last; nothing was applied.
+    /// The sequence number is lower than the session's last; nothing was applied.
     SequenceTooLow {
-        /// The session's last number.
+        /// The session's last sequence number.
         last: u64,
     },
-    /// The number was used for another request; nothing was applied.
+    /// The sequence number was used for a different request; nothing was applied.
     SequenceReused,
     /// The table of sessions is full; nothing was applied.
     SessionsFull,

@@ -1,4 +1,4 @@
-//! Work on disk that a group asks for, and what comes of it.
+//! Disk tasks that a group requests, and their results.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use crate::types::{Outcome, SnapshotFile};
 /// Which queue a task belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
-    /// One at a time, in order: whatever changes the group's state.
+    /// Tasks that change the group's state. They run one at a time, in order.
     State,
-    /// At any time beside the others.
+    /// File tasks, which may run concurrently with any other task.
     File,
 }
 
-/// Work on disk that a group asks for.
+/// A disk task that a group requests.
 #[derive(Debug)]
 pub enum Task {
     /// Apply committed entries to the state.
@@ -29,43 +29,43 @@ pub enum Task {
     },
     /// Write a snapshot file of the state as it is now.
     TakeSnapshot,
-    /// Read a piece of a snapshot file.
+    /// Read a chunk of a snapshot file.
     ReadChunk {
         /// The file.
         snapshot: Arc<SnapshotFile>,
-        /// Who it is for.
+        /// The follower that receives the chunk.
         to: MemberId,
-        /// From where.
+        /// The offset in the file.
         offset: u64,
-        /// How much at most.
+        /// The maximum length in bytes.
         len: usize,
     },
-    /// Open (or go on with) the part file of a snapshot that a leader offers.
+    /// Open or resume the part file of an offered snapshot.
     OpenPart {
-        /// Who offers.
+        /// The sender.
         from: MemberId,
-        /// What.
+        /// The offered snapshot.
         snapshot: SnapshotFile,
     },
-    /// Write a piece into the part file.
+    /// Write a chunk into the part file.
     WritePart {
-        /// What is being received.
+        /// The snapshot being received.
         snapshot: SnapshotFile,
-        /// Where the piece belongs.
+        /// The offset in the file.
         offset: u64,
-        /// The piece.
+        /// The chunk.
         data: Bytes,
     },
     /// Verify a complete part file and make it this group's state, durably.
     Install {
-        /// What was received.
+        /// The received snapshot.
         snapshot: SnapshotFile,
     },
-    /// Remove a snapshot file that nobody needs.
+    /// Remove an unused snapshot file.
     RemoveSnapshot(Arc<SnapshotFile>),
-    /// Note durably that this identity was removed: the next start sets its data aside.
+    /// Durably mark this identity as removed. The next start quarantines its data.
     StandAside,
-    /// The same of damaged data, which may fill so much of the disk that none is left for a new member's.
+    /// Like `MarkRemoved`, for damaged data. Fails if the disk has too little room left for a new member.
     SetAside,
 }
 
@@ -78,7 +78,7 @@ impl Task {
         }
     }
 
-    /// What it is, for [`TaskResult::Failed`] and for metrics.
+    /// The task's kind, for [`TaskResult::Failed`] and for metrics.
     pub fn kind(&self) -> TaskKind {
         match self {
             Task::Apply(_) => TaskKind::Apply,
@@ -95,7 +95,7 @@ impl Task {
     }
 }
 
-/// Which [`Task`].
+/// The kind of a [`Task`], without its payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TaskKind {
     /// [`Task::Apply`].
@@ -114,91 +114,91 @@ pub enum TaskKind {
     Install,
     /// [`Task::RemoveSnapshot`].
     RemoveSnapshot,
-    /// [`Task::StandAside`].
+    /// [`Task::MarkRemoved`].
     StandAside,
-    /// [`Task::SetAside`].
+    /// [`Task::Quarantine`].
     SetAside,
 }
 
-/// What came of a [`Task`].
+/// The result of a [`Task`].
 #[derive(Debug)]
 pub enum TaskResult {
     /// Entries up to `index` are in the state (not necessarily durable).
     Applied {
-        /// The last of them.
+        /// The new applied index.
         index: Index,
-        /// The feature level that the group was raised to by then; 0 if it never was.
+        /// The group's feature level; 0 if never raised.
         level: u32,
-        /// Place, term and outcome of each command among them.
+        /// Index, term and outcome of each applied command.
         outcomes: Vec<(Index, Term, Outcome)>,
     },
     /// Everything up to `applied` is durable in the state.
     Flushed {
-        /// As asked.
+        /// The index from the task.
         applied: Index,
     },
     /// A snapshot file was written.
     SnapshotTaken(SnapshotFile),
-    /// A piece was read.
+    /// A chunk was read.
     ChunkRead {
-        /// Who it is for.
+        /// The follower that receives the chunk.
         to: MemberId,
         /// The file.
         snapshot: Arc<SnapshotFile>,
-        /// From where.
+        /// The offset in the file.
         offset: u64,
-        /// The piece.
+        /// The chunk.
         data: Bytes,
     },
-    /// The part file is open: go on at `have`.
+    /// The part file is open.
     PartOpened {
-        /// Who offers.
+        /// The sender.
         from: MemberId,
-        /// What.
+        /// The offered snapshot.
         snapshot: SnapshotFile,
-        /// How much is there already.
+        /// Bytes already in the file, where the transfer resumes.
         have: u64,
     },
-    /// A piece was written: go on at `have`.
+    /// A chunk was written.
     PartWritten {
-        /// What is being received.
+        /// The snapshot being received.
         snapshot: SnapshotFile,
-        /// How much is there now.
+        /// Bytes now in the file.
         have: u64,
     },
-    /// The state is that of the snapshot, durably.
+    /// The snapshot was installed durably.
     Installed {
-        /// Where it stands.
+        /// The snapshot's log position and configuration.
         meta: SnapshotMeta,
         /// The identities that were removed from the group until then.
         removed: BTreeSet<MemberId>,
-        /// The feature level that the group was raised to by then; 0 if it never was.
+        /// The group's feature level; 0 if never raised.
         level: u32,
     },
-    /// A received snapshot failed verification: it was thrown away, the old state stands.
+    /// A received snapshot failed verification and was discarded. The old state is intact.
     BadSnapshot {
-        /// What failed.
+        /// The discarded snapshot.
         snapshot: SnapshotFile,
-        /// How.
+        /// The verification error.
         why: String,
     },
     /// The file was removed.
     Removed,
-    /// The removal of this identity is noted.
+    /// The removal marker is durable.
     StoodAside,
-    /// The damaged data stays where it is, and why.
+    /// The damaged data could not be quarantined, for the given reason.
     NotSetAside(String),
-    /// A file could not be read or written (disk full, say): it is asked for again later.
+    /// A file could not be read or written, for example on a full disk. The task is retried later.
     Failed {
-        /// Which task.
+        /// The failed task.
         task: TaskKind,
-        /// What failed.
+        /// The error.
         why: String,
     },
-    /// The state cannot be trusted any more: the member must not go on, and is to be replaced.
+    /// The state is corrupt. The member must stop serving and be replaced.
     Fatal(String),
-    /// The disk refused what the state cannot do without (it is full, say), which tells nothing of what is on it: the
-    /// process must end, and a new one sees.
+    /// An I/O error on the state, such as a full disk. It does not imply corruption. The process must exit, and recovery
+    /// checks the data.
     Unusable(String),
     /// This build does not understand a committed entry or the stored state. The process must end; the data is intact.
     Unsupported(String),

@@ -1,4 +1,4 @@
-//! One group, as the listeners of its member see it.
+//! Access to one Raft group for a member's client and admin listeners.
 
 use std::time::Duration;
 
@@ -9,22 +9,22 @@ use quorate_wire::{ConfiguredMember, GroupStatus};
 use crate::handle::Handle;
 use crate::status::parse_id;
 
-/// What a listener needs of a group; a test has a script of one.
+/// The group operations that a listener needs. Tests provide a scripted implementation.
 pub trait GroupAccess: Send + Sync + 'static {
-    /// The group's number.
+    /// The group id.
     fn id(&self) -> GroupId;
-    /// Asks the group; every request is answered.
+    /// Sends a request to the group. Every request gets a reply.
     fn request(&self, request: Request) -> impl Future<Output = Reply> + Send;
-    /// A frozen view of the state; `None` while a snapshot takes its place.
+    /// A consistent view of the state; `None` during a snapshot install.
     fn view(&self) -> Result<Option<Box<dyn Read>>, StateError>;
-    /// Says that the state failed its checksums when it was read.
+    /// Reports a checksum failure found while reading the state.
     fn damaged(&self, why: String);
-    /// The clock that `Reply::Stale` is told by.
+    /// The clock that `Reply::Stale` refers to.
     fn now(&self) -> Duration;
-    /// What the member knows of the group; `None` before it belongs to it.
+    /// The group's status on this member; `None` before the member has joined.
     fn status(&self) -> Option<GroupStatus>;
 
-    /// Who leads, as far as a refusal and the status tell.
+    /// The leader according to the refusal's hint, or else to the status.
     fn leader(&self, why: &Refused) -> Option<ConfiguredMember> {
         let status = self.status()?;
         let leader = match why {
@@ -45,7 +45,7 @@ pub struct GroupHandle {
 }
 
 impl Handle {
-    /// Access to the group of this number, whether the member belongs to it yet or not.
+    /// Access to group `id`, even if this member has not joined it yet.
     pub fn group(&self, id: GroupId) -> GroupHandle {
         GroupHandle {
             id,

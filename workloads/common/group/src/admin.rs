@@ -1,5 +1,5 @@
-//! The admin API of a group: its changes, for the operator. Every answer to a change is the configuration that is in
-//! force then, or problem details; a member that does not lead answers 503 and names who does.
+//! A group's admin HTTP API, used by the operator. A change returns the resulting configuration or problem details.
+//! A member that is not the leader returns 503 and names the leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,17 +25,17 @@ use crate::access::GroupAccess;
 use crate::problems::refused;
 use crate::status::parse_id;
 
-/// Told to who asks for something else.
+/// The routes listed in a 404 response.
 const API: &str = "/admin/bootstrap, /admin/members, /admin/members/{id}/promote, /admin/members/{id}/remove, \
                    /admin/leader, /admin/snapshot, /admin/feature-level and /admin/set-aside";
 
 type Answer = Result<Json<ConfigurationStatus>, Refusal>;
 type Member = Result<Path<String>, PathRejection>;
 
-/// No body of a change comes near this.
+/// Far larger than any valid request body.
 const MAX_BODY_BYTES: usize = 64 << 10;
 
-/// The body of a change.
+/// Extracts a JSON body with a size limit and a timeout.
 struct Asked<T>(T);
 
 impl<G: GroupAccess, T: DeserializeOwned> FromRequest<Arc<Admin<G>>> for Asked<T> {
@@ -51,14 +51,14 @@ impl<G: GroupAccess, T: DeserializeOwned> FromRequest<Arc<Admin<G>>> for Asked<T
     }
 }
 
-/// What the handlers share.
+/// The admin API's shared handler state.
 pub struct Admin<G> {
     group: G,
     patience: Duration,
 }
 
 impl<G: GroupAccess> Admin<G> {
-    /// The admin API of a group. A change that is not done within `patience` is answered as unknown.
+    /// Creates the API. A change that takes longer than `timeout` is reported as having an unknown outcome.
     pub fn new(group: G, patience: Duration) -> Self {
         Self { group, patience }
     }
@@ -93,19 +93,19 @@ impl<G: GroupAccess> Admin<G> {
             .await
             .unwrap_or(Reply::Unknown);
         match reply {
-            // The only command that is asked for here raises the feature level.
+            // The only log command proposed here is a feature level raise.
             Reply::Done | Reply::Transferred(true) | Reply::Outcome { .. } => {
                 Ok(self.configuration())
             }
             Reply::Transferred(false) => Err(Refusal::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "transfer-timed-out",
-                "Nobody took over in time",
-                "The successor did not catch up within an election timeout, so it was not told to take over. Try again.",
+                "Leadership transfer timed out",
+                "The target did not catch up within an election timeout, so the leader is unchanged. Try again.",
             )
             .retry_after(self.patience)),
             Reply::Refused(why) => {
-                // The operator asks members by their names.
+                // The operator addresses members by name.
                 let leader = self.group.leader(&why).map(|leader| leader.name);
                 Err(refused(why, leader))
             }
@@ -113,7 +113,7 @@ impl<G: GroupAccess> Admin<G> {
                 StatusCode::GATEWAY_TIMEOUT,
                 "outcome-unknown",
                 "Outcome unknown",
-                "The change may have been made, or may be made later. Read /status and decide anew.",
+                "The change may have been made, or may be made later. Read /status before you retry.",
             )),
             Reply::Ready | Reply::Stale { .. } => Err(internal("The group's reply does not fit the request.")),
         }
@@ -160,7 +160,7 @@ async fn add<G: GroupAccess>(
         address,
     } = body;
     let learner = id(&learner, "id")?;
-    // The configuration keeps both, and every member dials the address: what cannot be one must not get in.
+    // Both are stored in the configuration and every member dials the address, so validate them first.
     if let Some(fault) = name_fault(&name) {
         return Err(bad_request("name", format!("It {fault}.")));
     }
@@ -235,7 +235,7 @@ async fn raise<G: GroupAccess>(
     admin.change(Request::Raise { level }).await
 }
 
-/// The body of a change that needs to be told nothing.
+/// The body of a request without parameters.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Nothing {}
@@ -247,7 +247,7 @@ async fn snapshot<G: GroupAccess>(
     admin.change(Request::Snapshot).await
 }
 
-/// What is not UTF-8 is no identity either.
+/// Parses the member id in the path. Invalid UTF-8 is reported like any other invalid id.
 fn member_id(member: Member) -> Result<MemberId, Refusal> {
     id(&member.map(|Path(id)| id).unwrap_or_default(), "id")
 }
@@ -256,7 +256,7 @@ fn id(text: &str, field: &str) -> Result<MemberId, Refusal> {
     parse_id(text).ok_or_else(|| {
         bad_request(
             field,
-            "It is no identity: 16 hexadecimal digits, as /status shows it.",
+            "It must be a member id: 16 hexadecimal digits, as shown in /status.",
         )
     })
 }

@@ -1,12 +1,12 @@
-//! What people and metrics are told of what ails a member.
+//! Metric labels, problem codes and messages for each [`Degradation`].
 
 use quorate_group_core::Ailment;
 use quorate_wire::{DISK_FULL, DISK_SLOW, DISK_STALLED};
 
-/// All of them.
+/// Every degradation.
 pub(crate) const AILMENTS: [Ailment; 3] = [Ailment::Slow, Ailment::Full, Ailment::Still];
 
-/// The label of metrics.
+/// The metric label value.
 pub(crate) fn label(ailment: Ailment) -> &'static str {
     match ailment {
         Ailment::Slow => "slow",
@@ -24,18 +24,18 @@ pub(crate) fn code(ailment: Ailment) -> &'static str {
     }
 }
 
-/// What is wrong, and what to do.
+/// The cause and the next step.
 pub(crate) fn words(ailment: Ailment) -> &'static str {
     match ailment {
         Ailment::Slow => {
-            "its writes take ten times as long as its peers': look at its disk, and at what else uses it or the processor"
+            "its write latency is ten times that of its peers: check the disk, and other load on the disk or CPU"
         }
         Ailment::Full => {
-            "free space on the disk is below free-space-reserve-bytes: it does not lead while another member has more, and \
-             where too few have more client writes are refused; enlarge the volume or free space on it"
+            "free space on the disk is below free-space-reserve-bytes: it gives up leadership to a member with more space, and \
+             client writes are refused unless a quorum has space; enlarge the volume or free space on it"
         }
         Ailment::Still => {
-            "its disk stands still: what was given to it seconds ago is not written; look at the volume and its node"
+            "its disk is stalled: writes have been pending for seconds; check the volume and its node"
         }
     }
 }

@@ -1,9 +1,9 @@
-//! How much clients may have waiting.
+//! Admission control: limits the number and total size of pending client requests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Bounds requests and their bytes from the moment they are taken until they are answered.
+/// Limits requests and their bytes from admission until the reply.
 #[derive(Debug)]
 pub(crate) struct Budget {
     max_requests: usize,
@@ -12,7 +12,7 @@ pub(crate) struct Budget {
     bytes: AtomicUsize,
 }
 
-/// A share of the budget, given back when it is dropped.
+/// One request's part of the budget, released on drop.
 #[derive(Debug)]
 pub(crate) struct Share {
     budget: Arc<Budget>,
@@ -29,9 +29,9 @@ impl Budget {
         })
     }
 
-    /// A share for a request of so many bytes, or which limit stands against it.
+    /// Acquires a permit for a request of `bytes` bytes, or names the limit that is reached.
     pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> Result<Share, String> {
-        // Taken first and given back if too much: two callers can refuse each other, never both pass the limit.
+        // Add first and release on failure. Two racing callers may both be refused, but never both exceed the limit.
         let share = Share {
             budget: Arc::clone(self),
             bytes,
@@ -53,12 +53,12 @@ impl Budget {
         Ok(share)
     }
 
-    /// How many requests wait.
+    /// The number of pending requests.
     pub(crate) fn requests(&self) -> usize {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// How many bytes they have.
+    /// The total size of pending requests.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }

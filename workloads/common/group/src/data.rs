@@ -1,4 +1,4 @@
-//! The data folder: one process at a time, identity first, then the state store.
+//! Opens the data directory: takes the process lock, then opens the identity and the state store.
 
 use std::fs::File;
 use std::io;
@@ -17,14 +17,14 @@ const STATE: &str = "state";
 
 /// The opened data folder.
 pub struct Data {
-    /// What the groups live on.
+    /// The groups' storage.
     pub disks: Disks,
     /// Held as long as the process lives.
     _lock: File,
 }
 
-/// Opens the data folder `dir` of the member `name` of `cluster`. All but the state store goes through `seam`; `open_store` opens
-/// that in the folder that it is given. Blocks.
+/// Opens the data directory `dir` of member `name` of `cluster`. `wrap_disk` can wrap the file system, which serves
+/// everything except the state store. `open_store` opens the state store in the given directory. Blocks.
 pub fn open(
     dir: &Path,
     cluster: &str,
@@ -44,9 +44,9 @@ pub fn open(
     let mut identity = open_identity(&disk, cluster, name, drawn, &[STATE])
         .with_context(|| format!("data-dir: {}", dir.display()))?;
     if let Some(removed) = identity.set_aside {
-        tracing::info!(%removed, new = %identity.id, "the earlier identity was removed from its group: its data was set aside, this is a new member");
+        tracing::info!(%removed, new = %identity.id, "the previous identity was removed from its group: quarantined its data and starting as a new member");
     }
-    // Without an identity nothing says that the folder is a member's: it is left as it is.
+    // Without a valid identity the directory may not be this member's, so leave it untouched.
     let opened = match &identity.damage {
         Some(_) => Ok(Arc::new(MapStore::default()) as Arc<dyn StateStore>),
         None => open_store(&dir.join(STATE)),
@@ -54,7 +54,7 @@ pub fn open(
     let store = match opened {
         Ok(store) => store,
         Err(StateError::Corrupt(why)) => {
-            // The member still starts, to say so: it neither votes nor serves, and is replaced.
+            // The member still starts, to report the damage. It neither votes nor serves, and is replaced.
             let why = format!(
                 "the state store cannot be trusted: {why}; remove this member and give it an empty folder"
             );
@@ -76,7 +76,7 @@ pub fn open(
     })
 }
 
-/// Two processes on one log would destroy it.
+/// Locks the directory, because two processes writing one WAL would corrupt it.
 fn lock(dir: &Path) -> anyhow::Result<File> {
     let folder = File::open(dir).with_context(|| format!("data-dir: {}", dir.display()))?;
     match folder.try_lock() {

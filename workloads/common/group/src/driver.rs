@@ -1,5 +1,5 @@
-//! The one task that owns the groups. Each round takes in all that is at hand, lets the groups think, and hands out
-//! what is to be done; nothing in it waits for a disk, a peer or a client.
+//! The driver task, which owns all groups. Each round drains the input queues, steps the groups and dispatches their
+//! effects. It never waits for a disk, a peer or a client.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::pin::Pin;
@@ -29,7 +29,7 @@ use crate::transport::outbox::Outgoing;
 use crate::transport::peers::Peers;
 use crate::writer::{Job, Writer};
 
-/// So many of each kind are taken into one round at most, so that a round stays far below a heartbeat.
+/// Maximum number of events, and of calls, per round. Keeps a round far shorter than a heartbeat interval.
 const MAX_ROUND: usize = 1024;
 const MAX_ROUND_FRAMES: usize = 16;
 /// Longer than any deadline of the groups.
@@ -42,7 +42,7 @@ pub(crate) struct Inbox {
     pub(crate) calls: mpsc::UnboundedReceiver<Call>,
 }
 
-/// What one round takes in.
+/// The inputs of one round.
 #[derive(Default)]
 struct Round {
     events: Vec<Event>,
@@ -50,7 +50,7 @@ struct Round {
     calls: Vec<Call>,
 }
 
-/// The driver.
+/// The event loop that owns the groups.
 pub(crate) struct Driver {
     pub(crate) groups: Groups,
     pub(crate) origin: Instant,
@@ -65,12 +65,12 @@ pub(crate) struct Driver {
     pub(crate) timer: Pin<Box<Sleep>>,
 }
 
-/// What the driver itself remembers.
+/// The driver's bookkeeping.
 #[derive(Default)]
 pub(crate) struct Desk {
     pending: HashMap<Ticket, Pending>,
     next_ticket: Ticket,
-    /// Messages that wait for a write, by its number.
+    /// Messages held until a WAL write is durable, by write id.
     held: BTreeMap<WriteId, Vec<(MemberId, Contact, PeerMessage)>>,
     durable: WriteId,
     logged: WriteId,
@@ -80,14 +80,14 @@ pub(crate) struct Desk {
     leaving: Option<Leaving>,
 }
 
-/// The member is about to stop.
+/// A graceful shutdown in progress.
 struct Leaving {
     until: Now,
     transfers: BTreeSet<Ticket>,
 }
 
 impl Driver {
-    /// Runs until the member has left, or cannot go on.
+    /// Runs until a graceful shutdown completes or a fatal error occurs.
     pub(crate) async fn run(&mut self) -> Result<(), Fatal> {
         let mut round = Round::default();
         let mut effects = Vec::new();
@@ -110,8 +110,7 @@ impl Driver {
         }
     }
 
-    /// Waits until there is something to do, then takes in whatever else is at hand: one flush and one fsync
-    /// serve it all.
+    /// Waits for an input or a deadline, then drains the queues, so that one flush and one fsync serve the whole batch.
     async fn gather(&mut self, round: &mut Round) {
         let leave = self.desk.leaving.as_ref().map(|leaving| leaving.until);
         let deadline = [self.groups.deadline(), self.publisher.deadline(), leave]
@@ -195,7 +194,7 @@ impl Driver {
         Ok(())
     }
 
-    /// What the shell itself learns from an input.
+    /// Updates the driver's bookkeeping, and sends the messages that waited for a now durable write.
     fn note(&mut self, input: &Input) {
         match input {
             Input::Written(durable) => {
@@ -269,7 +268,7 @@ impl Driver {
         }
     }
 
-    /// Hands over every group that is led here, and takes no more requests.
+    /// Transfers leadership of every group that this member leads, and refuses new requests.
     fn leave(&mut self, patience: Duration, now: Now, effects: &mut Vec<Effect>) {
         let led: Vec<_> = self
             .groups
@@ -283,7 +282,7 @@ impl Driver {
         tracing::info!(
             groups_led = led.len(),
             patience_ms = patience.as_millis() as u64,
-            "leaving: leadership is handed over"
+            "shutting down: leadership is handed over"
         );
         let mut leaving = Leaving {
             until: now + patience,
@@ -312,7 +311,7 @@ impl Driver {
         })
     }
 
-    /// Carries the effects out, in order; true if the status changed.
+    /// Executes the effects in order. Returns true if the status changed.
     fn carry_out(&mut self, effects: &mut Vec<Effect>) -> Result<bool, Fatal> {
         let mut changed = false;
         for effect in effects.drain(..) {
@@ -389,7 +388,7 @@ impl Driver {
     fn hands_over(&self, group: GroupId, to: MemberId, ailment: Ailment) {
         let name = self.groups.contact(to).map_or("?", |contact| &contact.name);
         let why = words(ailment);
-        tracing::warn!(group, %to, name, why, "leadership is handed over to a member that is fit for it");
+        tracing::warn!(group, %to, name, why, "leadership is handed over to a healthier member");
         self.metrics
             .handovers
             .with_label_values(&[label(ailment)])
@@ -415,7 +414,7 @@ impl Driver {
         let _ = pending.answer.send(reply);
     }
 
-    /// Now and then: connections that nobody wants, depths of queues.
+    /// Closes unused peer connections and updates the queue depth metrics.
     fn tidy(&mut self) {
         let status = self.publisher.latest();
         self.peers.retain(|id| status.contacts.contains_key(&id));

@@ -1,4 +1,4 @@
-//! What the parts of the shell tell the driver.
+//! Events that the runtime's threads and tasks send to the driver.
 
 use std::time::Duration;
 
@@ -8,26 +8,26 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::fatal::Fatal;
 
-/// One thing told. The queue is unbounded, but each part has only as much under way as the driver
-/// gave it, or says little.
+/// An event for the driver. The queue is unbounded, but each sender either only completes work that the driver gave
+/// it or sends rarely.
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly every event is an input")]
 pub(crate) enum Event {
-    /// For the groups.
+    /// An input for the groups.
     Input(Input),
-    /// A sender of our cluster stands at the door.
+    /// A peer of this cluster connected and asks to be admitted.
     Hello {
         from: MemberId,
         name: String,
         answer: oneshot::Sender<Admission>,
     },
-    /// Hand over and stop.
+    /// Transfer leadership and stop within the given timeout.
     Leave(Duration),
     /// Stop at once.
     Fatal(Fatal),
 }
 
-/// Whether a sender may come in.
+/// Whether a connecting peer is admitted.
 #[derive(Debug)]
 pub(crate) enum Admission {
     Welcome,
@@ -36,7 +36,7 @@ pub(crate) enum Admission {
     Known(String),
 }
 
-/// Tells the driver; silently nothing once it has stopped.
+/// Sends events to the driver. Events are dropped once it has stopped.
 #[derive(Clone, Debug)]
 pub(crate) struct Events(pub(crate) mpsc::UnboundedSender<Event>);
 

@@ -1,4 +1,4 @@
-//! What a workload holds: it asks through this, from any task.
+//! The handle through which a workload sends requests to its groups, from any task.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -27,7 +27,7 @@ pub(crate) struct Call {
     pub(crate) pending: Pending,
 }
 
-/// What is needed to answer it.
+/// The state kept until a request is answered.
 #[derive(Debug)]
 pub(crate) struct Pending {
     pub(crate) answer: oneshot::Sender<Reply>,
@@ -50,14 +50,14 @@ pub struct Handle {
 }
 
 impl Handle {
-    /// Asks a group. `Reply::Refused(Busy)` when as much is waiting as may; `Reply::Unknown` when the member
-    /// stopped before the answer was known. A span is recorded, here and on the member that commits, where spans of
-    /// level debug are; it belongs to the client's trace ([`trace::current`]), if there is one.
+    /// Sends a request to a group. Returns `Reply::Refused(Busy)` if the pending limits are reached, and `Reply::Unknown`
+    /// if the member stops first. At debug level, a span is recorded here and on the committing member, as part of the
+    /// client's trace ([`trace::current`]) if there is one.
     pub async fn request(&self, group: GroupId, request: Request) -> Reply {
         let bytes = size(&request);
         if bytes > self.max_command_bytes {
             let why = format!(
-                "a command of {bytes} bytes is larger than peers take ({})",
+                "a command of {bytes} bytes exceeds the peer message limit ({})",
                 self.max_command_bytes
             );
             return Reply::Refused(Refused::OutOfService(why));
@@ -100,7 +100,7 @@ impl Handle {
         &self.store
     }
 
-    /// Says that [`Handle::store`] is damaged: the member takes part in nothing any more, and is to be replaced.
+    /// Reports that [`Handle::store`] is corrupt. The member stops taking part and must be replaced.
     pub fn damaged(&self, why: String) {
         self.events.send(Event::Input(Input::Damaged(why)));
     }
@@ -124,8 +124,8 @@ impl Handle {
         self.origin.elapsed()
     }
 
-    /// Hands leadership of every group over, waits for what is under way (both within `patience`), then stops.
-    /// Returns when everything is on disk and stopped.
+    /// Transfers leadership of every group and waits for pending requests, both within `timeout`, then stops. Returns
+    /// when everything is durable and stopped.
     pub async fn shutdown(&self, patience: Duration) {
         self.events.send(Event::Leave(patience));
         self.stopped.cancelled().await;

@@ -1,4 +1,4 @@
-//! Where tasks run: one thread for what changes the state, in order; a few for files, beside it.
+//! Runs disk tasks: one thread for state changes, in order, and a small pool for file tasks.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -15,16 +15,16 @@ use crate::events::{Event, Events};
 use crate::fatal::Fatal;
 use crate::metrics::Metrics;
 
-/// How many file tasks (snapshots, their pieces) run at once.
+/// Maximum number of concurrent file tasks (snapshots and chunks).
 const FILE_TASKS: usize = 4;
 
-/// What tasks work on.
+/// Runs tasks and reports their results to the driver.
 #[derive(Clone)]
 pub(crate) struct Workbench {
     pub(crate) disk: Disk,
     pub(crate) store: Arc<dyn StateStore>,
     pub(crate) machine: Arc<dyn StateMachine>,
-    /// The highest that this build knows.
+    /// The highest feature level that this build supports.
     pub(crate) feature_level: u32,
     pub(crate) events: Events,
     pub(crate) metrics: Arc<Metrics>,
@@ -45,7 +45,7 @@ impl Workbench {
         let seconds = begun.elapsed().as_secs_f64();
         match &result {
             TaskResult::Fatal(why) => {
-                tracing::error!(group, ?kind, why, "the state cannot be trusted any more")
+                tracing::error!(group, ?kind, why, "the state store is corrupt")
             }
             TaskResult::Unusable(why) => {
                 return self.events.send(Event::Fatal(Fatal::State(why.clone())));
@@ -64,10 +64,10 @@ impl Workbench {
                 tracing::warn!(group, ?kind, why, "a task failed; it is tried again later")
             }
             TaskResult::NotSetAside(why) => {
-                tracing::warn!(why, "the damaged data cannot be set aside")
+                tracing::warn!(why, "the damaged data cannot be quarantined")
             }
             TaskResult::BadSnapshot { why, .. } => {
-                tracing::warn!(group, why, "a received snapshot was thrown away")
+                tracing::warn!(group, why, "a received snapshot was discarded")
             }
             TaskResult::Installed { meta, .. } => {
                 self.metrics.snapshots_received.inc();
@@ -94,7 +94,7 @@ impl Workbench {
     }
 }
 
-/// The two lanes.
+/// The state lane and the file lane.
 pub(crate) struct Lanes {
     state: Sender<(GroupId, Task)>,
     thread: JoinHandle<()>,
@@ -144,7 +144,7 @@ impl Lanes {
         }
     }
 
-    /// Ends the state thread once all that is queued is done; hand the result to a blocking join.
+    /// Lets the state thread finish its queue and exit. Join the returned handle where blocking is allowed.
     pub(crate) fn close(self) -> JoinHandle<()> {
         self.thread
     }
@@ -155,13 +155,13 @@ fn work_in_order(bench: &Workbench, tasks: &Receiver<(GroupId, Task)>) {
     while let Ok((group, task)) = tasks.recv() {
         bench.work(group, task);
     }
-    // So that the next start has nothing to apply again.
+    // Flush, so that the next start has nothing to reapply.
     if let Err(error) = bench.store.flush() {
         tracing::warn!(%error, "the state was not flushed; the next start applies it again from the log");
     }
 }
 
-/// Tells the driver when a thread ends by a panic: the process must not go on without it.
+/// Reports a thread's panic to the driver as a fatal error.
 pub(crate) struct Alarm {
     name: &'static str,
     events: Events,

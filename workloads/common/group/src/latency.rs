@@ -1,4 +1,4 @@
-//! How long entries take: from this member's log to being committed, and from there to being applied.
+//! Measures commit latency (local append to commit) and apply latency (commit to applied).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
@@ -7,15 +7,15 @@ use prometheus::Histogram;
 use quorate_group_core::{GroupId, Record};
 use quorate_raft::{Entry, Index};
 
-/// A group that commits nothing for long must not make this grow; what is beyond goes unmeasured.
+/// Bounds memory while a group commits nothing. Further batches are not measured.
 const MAX_WAITING: usize = 4096;
 
-/// Entries on one leg of their way, by group: the last index of each batch, and when it set out.
+/// Times one stage. Holds each pending batch's last index and start time, by group.
 #[derive(Debug, Default)]
 pub(crate) struct Leg(BTreeMap<GroupId, VecDeque<(Index, Instant)>>);
 
 impl Leg {
-    /// A batch from `first` to `last` sets out; what was at or after `first` is gone.
+    /// Starts timing the batch `first..=last`, and drops the batches that it overwrites.
     fn depart(&mut self, group: GroupId, first: Index, last: Index, at: Instant) {
         let waiting = self.0.entry(group).or_default();
         while waiting.back().is_some_and(|(index, _)| *index >= first) {
@@ -26,7 +26,7 @@ impl Leg {
         }
     }
 
-    /// Everything up to `index` has arrived.
+    /// Records the latency of all batches up to `index`.
     fn arrive(&mut self, group: GroupId, index: Index, at: Instant, seconds: &Histogram) {
         let Some(waiting) = self.0.get_mut(&group) else {
             return;
@@ -40,7 +40,7 @@ impl Leg {
     }
 }
 
-/// Both legs.
+/// The commit and apply stages.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
     to_commit: Leg,
@@ -48,7 +48,7 @@ pub(crate) struct Latencies {
 }
 
 impl Latencies {
-    /// These records go to the log.
+    /// Starts the commit stage for records submitted to the WAL.
     pub(crate) fn logged(&mut self, records: &[Record], at: Instant) {
         for record in records {
             if let Record::Entries { group, entries } = record
@@ -59,7 +59,7 @@ impl Latencies {
         }
     }
 
-    /// These entries are committed and go to the state.
+    /// Ends the commit stage and starts the apply stage.
     pub(crate) fn committed(
         &mut self,
         group: GroupId,
@@ -73,7 +73,7 @@ impl Latencies {
         }
     }
 
-    /// Everything up to `index` is applied.
+    /// Ends the apply stage up to `index`.
     pub(crate) fn applied(
         &mut self,
         group: GroupId,

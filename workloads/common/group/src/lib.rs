@@ -1,15 +1,14 @@
-//! The shell of the groups: runs the sans-io groups of `quorate-group-core` (all raft groups of a process) on
-//! threads, disks and sockets.
+//! The multi-Raft runtime: runs the sans-io groups of `quorate-group-core` on threads, disks and sockets.
 //!
-//! - One task, the [`driver`], owns the groups: it takes in all that is at hand, lets the groups think once, and hands
-//!   out what is to be done. It never blocks and never waits for anybody.
-//! - One thread, the log [`writer`], writes for all groups: whatever waits shares one fsync. Messages that rest on a
-//!   write leave when it is durable; all others leave at once, so a leader's disk runs beside the network.
-//! - One thread applies committed commands in order; a few more read and write snapshot files ([`lanes`]).
-//! - One connection leads to each peer, and one from each ([`transport`]), for all groups.
+//! - The [`driver`] task owns the groups. It drains its inputs, steps the groups once and dispatches the effects. It never
+//!   blocks.
+//! - The WAL [`writer`] thread writes for all groups with group commit. Messages that depend on a write are sent when it
+//!   is durable. All others are sent at once, so a leader's disk write overlaps with replication.
+//! - One thread applies committed commands in order, and a few more read and write snapshot files ([`lanes`]).
+//! - All groups share one connection to each peer and one from each peer ([`transport`]).
 //!
 //! A workload opens its [`data`] folder, calls [`start`] and keeps the [`Handle`]. Beside its own protocol it serves the
-//! [`admin`] listener and [`GroupVitals`], and ends as [`life`] says.
+//! [`admin`] listener and [`GroupVitals`], and shuts down through [`lifecycle`].
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod access;

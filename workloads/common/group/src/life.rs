@@ -1,4 +1,4 @@
-//! The groups as the life of their process: that they move is its sign of life, and their end is its end.
+//! Ties the process lifecycle to the groups: liveness probing and graceful shutdown.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use tokio_util::sync::CancellationToken;
 use crate::handle::Handle;
 use crate::start::Running;
 
-/// How often the main loop must show that it moves.
+/// How often the driver is probed.
 const PULSE: Duration = Duration::from_secs(1);
 
-/// Asks the groups' main loop for something, for ever; its answers are the sign of life. That the queue is full says
-/// nothing about the loop, and neither does whether the member belongs to `group`.
+/// Probes the driver forever and touches `heartbeat` on each reply. `Busy` does not count, because it does not come from
+/// the driver. The member need not belong to `group`.
 pub async fn pulse(handle: Handle, group: GroupId, heartbeat: Heartbeat) {
     loop {
         if !matches!(
@@ -28,8 +28,8 @@ pub async fn pulse(handle: Handle, group: GroupId, heartbeat: Heartbeat) {
     }
 }
 
-/// Waits for the end of the groups, or for `stop`: then hands leadership over while what is under way ends, each within
-/// `patience`.
+/// Waits until the groups fail or `stop` is cancelled. On `stop`, transfers leadership and drains requests concurrently,
+/// each within `timeout`.
 pub async fn until_stopped(
     handle: Handle,
     mut running: Running,
@@ -41,7 +41,7 @@ pub async fn until_stopped(
     tokio::select! {
         result = &mut ended => {
             result?;
-            anyhow::bail!("the group ended by itself");
+            anyhow::bail!("the group stopped unexpectedly");
         }
         () = stop.cancelled() => {}
     }

@@ -1,4 +1,4 @@
-//! What the shell measures: seconds and bytes, labels bounded by the members of a configuration.
+//! Prometheus metrics of the groups, in seconds and bytes. Label cardinality is bounded by the number of members.
 
 use prometheus::core::Collector;
 use prometheus::{
@@ -52,60 +52,60 @@ impl Metrics {
         Ok(Self {
             requests: add.counters(
                 "requests_total",
-                "Requests answered, by kind and outcome",
+                "Completed requests, by kind and outcome",
                 &["kind", "outcome"],
             )?,
             request_seconds: add
-                .seconds("request_seconds", "From taking a write to answering it")?,
+                .seconds("request_seconds", "Write latency from admission to reply")?,
             commit_seconds: add.seconds(
                 "commit_seconds",
-                "From appending entries here to knowing them committed",
+                "Time from local append to commit",
             )?,
             apply_seconds: add.seconds(
                 "apply_seconds",
-                "From knowing entries committed to having applied them",
+                "Time from commit to applied",
             )?,
             apply_batch_seconds: add
-                .seconds("apply_batch_seconds", "Applying one batch of entries")?,
-            flush_seconds: add.seconds("flush_seconds", "Making the applied state durable")?,
-            fsync_seconds: add.seconds("fsync_seconds", "One fsync of the log")?,
+                .seconds("apply_batch_seconds", "Time to apply one batch of entries")?,
+            flush_seconds: add.seconds("flush_seconds", "Time to flush the applied state")?,
+            fsync_seconds: add.seconds("fsync_seconds", "WAL fsync latency")?,
             fsync_rounds: add.histogram(
                 "fsync_rounds",
-                "Rounds of the driver that shared one fsync",
+                "Event loop rounds per WAL fsync (group commit size)",
                 1.0,
                 9,
             )?,
-            rounds: add.counter("rounds_total", "Rounds of the driver")?,
+            rounds: add.counter("rounds_total", "Event loop rounds")?,
             log_rounds: add.counter(
                 "log_rounds_total",
-                "Rounds of the driver that wrote to the log",
+                "Event loop rounds that wrote to the WAL",
             )?,
-            log_bytes: add.gauge("log_bytes", "Bytes in the log")?,
-            free_bytes: add.gauge("free_bytes", "Free space of the data folder")?,
-            groups: add.gauge("groups", "Groups here")?,
+            log_bytes: add.gauge("log_bytes", "WAL size in bytes")?,
+            free_bytes: add.gauge("free_bytes", "Free bytes in the data directory")?,
+            groups: add.gauge("groups", "Raft groups on this member")?,
             groups_led: add.gauge("groups_led", "Groups that this member leads")?,
             lag: add.gauges(
                 "peer_lag_entries",
-                "Entries that a member lacks in the worst group led here",
+                "Largest replication lag in entries across the groups that this member leads, by peer",
                 "peer",
             )?,
-            leader_changes: add.counter("leader_changes_total", "New leaders seen")?,
+            leader_changes: add.counter("leader_changes_total", "Leader changes seen by this member")?,
             ailing: add.gauges(
                 "ailing",
-                "1 where this keeps the member from leading well",
+                "1 if the member's disk is slow, full or stalled (label value still)",
                 "ailment",
             )?,
             handovers: add.counters(
                 "handovers_total",
-                "Leaderships handed over since this member was not fit to lead, by what ailed it",
+                "Leadership transfers started because this member was degraded, by cause",
                 &["ailment"],
             )?,
-            queue: add.gauges("queue_depth", "What waits, by queue", "queue")?,
+            queue: add.gauges("queue_depth", "Pending items, by queue", "queue")?,
             incoming: add.gauge("incoming_peers", "Peers connected to this member")?,
             connections: add.counter("peer_connections_total", "Connections made to peers")?,
-            received: add.counter("peer_messages_received_total", "Messages of peers taken in")?,
+            received: add.counter("peer_messages_received_total", "Messages received from peers")?,
             snapshots_sent: add
-                .counter("snapshots_sent_total", "Snapshots sent to their last piece")?,
+                .counter("snapshots_sent_total", "Snapshots sent completely")?,
             snapshots_received: add.counter("snapshots_received_total", "Snapshots installed")?,
             sent: add.counters(
                 "peer_messages_sent_total",

@@ -1,4 +1,4 @@
-//! What the shell of the groups is told once.
+//! Runtime options and transport limits.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use quorate_node::resolve::Resolver;
 use quorate_node::tls::Tls;
 use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 
-/// What the shell of the groups is told once; times and limits of the groups themselves are in `core`.
+/// Options of the runtime. The groups' own timeouts and limits are in `core`.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The cluster that this member belongs to: the UID of its resource. Peers of another are refused.
     pub cluster: String,
-    /// Times and limits of the groups; `core.contact` is how peers find this member.
+    /// Timeouts and limits of the groups. `core.contact` is how peers find this member.
     pub core: quorate_group_core::Config,
-    /// Outgoing connections leave from this address, so that a rule on addresses can cut the member off.
+    /// Source address of outgoing connections, so that an address-based firewall rule can isolate the member.
     pub bind_address: IpAddr,
-    /// Finds peers by their names.
+    /// Resolves peer names.
     pub resolver: Arc<Resolver>,
-    /// With certificates peers speak mutual TLS.
+    /// If set, peers use mutual TLS.
     pub tls: Option<Arc<Tls>>,
-    /// With less free space than this client writes are refused. Bytes; 0: never.
+    /// Client writes are refused below this many free bytes; 0 disables the check.
     pub free_space_reserve_bytes: u64,
     /// Limits of the peer connections.
     pub transport: TransportLimits,
@@ -56,7 +56,7 @@ impl Options {
         }
     }
 
-    /// A peer that says nothing for so long is taken for gone.
+    /// A peer that is silent for this long is considered unreachable.
     pub(crate) fn silence(&self) -> Duration {
         self.core.election_timeout
     }
@@ -65,7 +65,7 @@ impl Options {
 /// Limits of the peer connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransportLimits {
-    /// The largest frame that is taken from a peer, in bytes. A larger message is never sent.
+    /// The largest frame accepted from a peer, in bytes. A larger message is never sent.
     pub max_frame_bytes: usize,
     /// How many bytes are put into one frame, unless a single message is larger.
     pub frame_bytes: usize,
@@ -75,7 +75,7 @@ pub struct TransportLimits {
     pub queue_messages: usize,
     /// How many bytes may wait for one peer.
     pub queue_bytes: usize,
-    /// How many frames of all peers together may wait to be looked at.
+    /// Maximum number of received frames, from all peers, that wait for the driver.
     pub incoming_frames: usize,
     /// How many connections peers may have open to this member.
     pub incoming_connections: usize,
@@ -96,7 +96,7 @@ impl Default for TransportLimits {
 }
 
 impl TransportLimits {
-    /// The largest message whose frame a receiver with the same limits takes.
+    /// The largest message whose frame a receiver with the same limits accepts.
     pub(crate) fn max_message_bytes(&self) -> usize {
         self.max_frame_bytes - self.max_frame_bytes / 16
     }

@@ -1,4 +1,4 @@
-//! What a group refuses, as problem details with a stable type each.
+//! Maps group refusals to HTTP problem details, each with a stable type.
 
 use std::time::Duration;
 
@@ -7,21 +7,21 @@ use quorate_group_core::Refused;
 use quorate_node::http::problem::{Refusal, busy};
 use quorate_raft as raft;
 
-/// An election takes about as long.
+/// Roughly the duration of an election.
 const AFTER_ELECTION: Duration = Duration::from_secs(1);
-/// Space on a disk does not come back by itself.
+/// For conditions that need intervention, such as a full disk.
 const AFTER_CLEANING: Duration = Duration::from_secs(30);
 
-/// 503: the read was not answered in time. A read has no effect, so nothing is unknown about it.
+/// 503: the read timed out. A read has no effect, so there is no unknown outcome.
 pub fn read_timed_out(leader: Option<String>) -> Refusal {
     let detail = "No leader confirmed in time that it still leads. Try again, or read with consistency=stale.";
     unavailable("read-timed-out", "Read timed out", detail, AFTER_ELECTION).leader(leader)
 }
 
-/// 503: the state is being replaced.
+/// 503: a snapshot is being installed.
 pub fn installing() -> Refusal {
     let detail =
-        "This member is taking over a snapshot of the state. Use another member, or try again.";
+        "This member is installing a snapshot. Use another member, or try again.";
     unavailable(
         "installing-snapshot",
         "Installing a snapshot",
@@ -30,13 +30,13 @@ pub fn installing() -> Refusal {
     )
 }
 
-/// 503: nobody can take it now.
+/// 503: no leader is available.
 pub fn no_leader(leader: Option<String>) -> Refusal {
     let detail = match &leader {
         None => "No leader can take the request now. Nothing was done; try again.".to_owned(),
         Some(leader) => format!(
-            "This member cannot have the leader take the request now. Nothing was done; try again, or ask {leader}, \
-             which leads as far as this member knows."
+            "This member cannot forward the request to the leader now. Nothing was done; try again, or ask {leader}, \
+             the last known leader."
         ),
     };
     unavailable("no-leader", "No leader", detail, AFTER_ELECTION).leader(leader)
@@ -50,7 +50,7 @@ fn conflict(kind: &str, title: &str, detail: impl Into<String>) -> Refusal {
     Refusal::new(StatusCode::CONFLICT, kind, title, detail)
 }
 
-/// What the group refused: it has had no effect and will have none. `leader` is the hint for the client.
+/// The problem for a refused request, which had no effect and will have none. `leader` is a hint for the client.
 pub fn refused(refused: Refused, leader: Option<String>) -> Refusal {
     match refused {
         Refused::NoLeader { .. } => no_leader(leader),
@@ -68,18 +68,18 @@ pub fn refused(refused: Refused, leader: Option<String>) -> Refusal {
         }
         Refused::Removed(_) => {
             let detail = format!(
-                "{refused}. Nothing was done. Give the member an empty disk: it draws a new identity."
+                "{refused}. Nothing was done. Give the member an empty disk: it then generates a new identity."
             );
             conflict("identity-removed", "Identity removed", detail)
         }
         Refused::TooNew { .. } => {
             let detail = format!(
-                "{refused}. Nothing was done. It is raised at the end of an upgrade, when all members know more."
+                "{refused}. Nothing was done. The level is raised at the end of an upgrade, when all members support it."
             );
-            conflict("feature-level", "Not known to all members", detail)
+            conflict("feature-level", "Feature level too low", detail)
         }
         Refused::Bootstrap(why) => conflict("bootstrap-refused", "Bootstrap refused", why),
-        Refused::SetAside(why) => conflict("not-set-aside", "Not set aside", why),
+        Refused::SetAside(why) => conflict("not-set-aside", "Quarantine refused", why),
         Refused::OutOfService(why) => {
             unavailable("out-of-service", "Out of service", why, AFTER_CLEANING).leader(leader)
         }
@@ -96,7 +96,7 @@ fn raft_refused(refusal: raft::Refusal, leader: Option<String>) -> Refusal {
         raft::Refusal::Busy(_) => busy(&refusal.to_string()),
         raft::Refusal::Outdated { .. } => conflict(
             "configuration-outdated",
-            "Decided on another configuration",
+            "Configuration index is outdated",
             detail,
         ),
         raft::Refusal::ChangeInProgress(_) => {

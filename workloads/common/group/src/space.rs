@@ -1,5 +1,5 @@
-//! Watches the free space of the disk: below the reserve client writes are refused, while votes, compaction and
-//! reads go on, so that a full disk never stops the group's own work.
+//! Monitors free disk space. Below the reserve, client writes are refused while votes, compaction and reads continue, so
+//! that a full disk never blocks the group's own work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(crate) async fn watch(disk: Disk, reserve: u64, events: Events, metrics: Arc
     }
 }
 
-/// A little more than the reserve must be free before writes are taken again, or each second would change it.
+/// Applies hysteresis: writes resume only at an eighth above the reserve, so the state does not flap.
 fn is_below(was: bool, free: u64, reserve: u64) -> bool {
     if was {
         free < reserve.saturating_add(reserve / 8)
@@ -61,7 +61,7 @@ fn tell(below: bool, free: u64, reserve: u64) {
         tracing::info!(
             free,
             reserve,
-            "free space is back: client writes are taken again"
+            "free space is back: client writes are accepted again"
         );
     }
 }

@@ -1,5 +1,4 @@
-//! The part of a request's trace on the member that commits it: the trace context comes with the forwarded
-//! command, the span ends with the answer to it.
+//! Tracing of forwarded commands. The trace context travels with the command, and the leader's span ends with the reply.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +7,10 @@ use quorate_node::trace::TraceContext;
 use quorate_raft::MemberId;
 use tracing::Span;
 
-/// Every forwarded command is answered; this bounds what a broken peer could make us hold.
+/// Bounds the memory that a faulty peer can pin. Normally each span ends with its reply.
 const MAX_SPANS: usize = 10_000;
 
-/// Spans of forwarded commands, by sender and its mark.
+/// Spans of forwarded commands, by peer and request id.
 #[derive(Debug, Default)]
 pub(crate) struct Spans {
     leaving: BTreeMap<(MemberId, u64), TraceContext>,
@@ -19,14 +18,14 @@ pub(crate) struct Spans {
 }
 
 impl Spans {
-    /// A group forwards a traced command: the trace goes along.
+    /// Remembers the trace context of a command that is being forwarded.
     pub(crate) fn forwarded(&mut self, to: MemberId, id: u64, trace: TraceContext) {
         if self.leaving.len() < MAX_SPANS {
             self.leaving.insert((to, id), trace);
         }
     }
 
-    /// A message leaves: the trace that goes with it, and the end of the span that it answers.
+    /// Returns the trace context to attach to an outgoing message. A reply ends its command's span.
     pub(crate) fn sends(&mut self, to: MemberId, message: &PeerMessage) -> Option<TraceContext> {
         match &message.body {
             PeerBody::Forward { id, .. } => self.leaving.remove(&(to, *id)),
@@ -40,7 +39,7 @@ impl Spans {
         }
     }
 
-    /// A message came, with the trace that it belongs to.
+    /// Starts a span for a received forwarded command.
     pub(crate) fn came(&mut self, from: MemberId, message: &PeerMessage, trace: TraceContext) {
         let PeerBody::Forward { id, .. } = message.body else {
             return;

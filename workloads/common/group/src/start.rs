@@ -40,10 +40,10 @@ pub enum StartError {
     Io(#[from] io::Error),
 }
 
-/// What the groups of a process live on.
+/// The storage of a process's groups.
 #[derive(Clone)]
 pub struct Disks {
-    /// Where identity, log and snapshot files are.
+    /// Holds the identity, the WAL and snapshot files.
     pub disk: Disk,
     /// The identity on that disk; open it before the state store.
     pub identity: Identity,
@@ -51,17 +51,17 @@ pub struct Disks {
     pub store: Arc<dyn StateStore>,
 }
 
-/// The running groups. Dropping it stops them without handing anything over.
+/// The running groups. Dropping it stops them without transferring leadership.
 #[derive(Debug)]
 pub struct Running {
     supervisor: Option<JoinHandle<Result<(), Fatal>>>,
 }
 
 impl Running {
-    /// Waits for the end.
+    /// Waits until the groups stop.
     ///
     /// # Errors
-    /// The groups could not go on: main should log it and exit with [`crate::EXIT_CODE`].
+    /// A fatal error, which `main` should log before exiting with [`crate::EXIT_CODE`].
     pub async fn wait(&mut self) -> Result<(), Fatal> {
         match self.supervisor.take() {
             Some(supervisor) => supervisor.await.unwrap_or(Err(Fatal::Ended("the driver"))),
@@ -78,10 +78,10 @@ impl Drop for Running {
     }
 }
 
-/// Reads what the disk holds and runs the groups on it. Peers connect to `listener`.
+/// Recovers the groups from the disk and runs them. Peers connect to `listener`.
 ///
 /// # Errors
-/// See [`StartError`]. Damage on the disk is none: the member then starts in state `Damaged` and says so.
+/// See [`StartError`]. Corruption is not an error: the member starts in state `Damaged` and reports it.
 pub async fn start(
     options: Options,
     disks: Disks,
@@ -97,7 +97,7 @@ pub async fn start(
         tracing::info!(
             bytes = torn.bytes,
             segment = torn.at.segment,
-            "a crash had torn the end of the log: it was cut"
+            "truncated a torn WAL tail left by a crash"
         );
     }
     let me = recovered.groups.id();
@@ -214,7 +214,7 @@ struct Parts {
     _calls: mpsc::UnboundedSender<Call>,
 }
 
-/// Runs all parts until the driver ends; then ends the others in an order that loses nothing.
+/// Runs all tasks until the driver ends, then stops the others in an order that loses no data.
 async fn supervise(
     parts: Parts,
     events: Events,
@@ -242,11 +242,11 @@ async fn supervise(
     }
     let result = driver.run().await;
     if let Err(fatal) = &result {
-        tracing::error!(%fatal, "the groups cannot go on");
+        tracing::error!(%fatal, "the Raft groups stopped with a fatal error");
     }
     stop.cancel();
     beside.shutdown().await;
-    // The threads end when the driver's ends of their queues are gone: first what is queued is done and synced.
+    // Each thread finishes and syncs its queued work, and exits once the driver's sender is dropped.
     let Driver {
         writer,
         lanes,

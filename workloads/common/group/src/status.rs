@@ -1,4 +1,4 @@
-//! What is to be seen of the groups from outside.
+//! Publishes the groups' status to watchers, logs and metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,35 +12,34 @@ use tokio::sync::watch;
 use crate::ailments::{AILMENTS, label, words};
 use crate::metrics::Metrics;
 
-/// Indexes move with every write; they are told this often.
+/// Publish interval while indexes advance.
 const INTERVAL: Duration = Duration::from_millis(100);
-/// A leader counts on its members less when they fall silent, and silence changes nothing by itself: where there is a
-/// leader the status is told this often at least.
+/// Publish interval of an idle leader. A follower that goes silent changes the leader's status without causing an event.
 const REFRESH: Duration = Duration::from_millis(500);
 
-/// The groups as they were a moment ago: changes of role, term, leader or configuration at once, indexes within about
-/// 100 ms, who has fallen silent within about 500 ms.
+/// A recent status of the groups. Changes of role, term, leader or configuration appear at once, indexes within about
+/// 100 ms, and silent followers within about 500 ms.
 #[derive(Clone, Debug)]
 pub struct GroupsStatus {
     /// The identity on this member's disk.
     pub id: MemberId,
-    /// What the member is able to do.
+    /// The member's lifecycle state.
     pub state: MemberState,
-    /// Why, when it is not running; what to do next.
+    /// Why the member is not running, and the next step.
     pub reason: Option<String>,
-    /// Whether its damaged data can make way for a new identity on the same disk.
+    /// Whether damaged data can be quarantined to make room for a new identity on the same disk.
     pub can_set_aside: bool,
-    /// What keeps the member from leading well.
+    /// The member's degradation, if any.
     pub ailment: Option<Ailment>,
-    /// Whether its disk stands still while a group goes on without it.
+    /// Whether the disk is stalled while a group advances without it.
     pub left_behind: bool,
     /// Whether every group here is served within the lag bound.
     pub ready: bool,
     /// What a restart would interrupt now.
     pub restart_blockers: Vec<RestartBlocker>,
-    /// The groups, by number.
+    /// The groups, ordered by id.
     pub groups: Vec<GroupStatus>,
-    /// Where the members of the groups are.
+    /// The contacts of all group members.
     pub contacts: BTreeMap<MemberId, Contact>,
 }
 
@@ -79,7 +78,7 @@ impl GroupsStatus {
     }
 }
 
-/// An identity as the documents write it.
+/// Parses a member id in its API form: 16 hexadecimal digits, not zero.
 pub(crate) fn parse_id(text: &str) -> Option<MemberId> {
     let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     u64::from_str_radix(text, 16)
@@ -88,7 +87,7 @@ pub(crate) fn parse_id(text: &str) -> Option<MemberId> {
         .map(MemberId)
 }
 
-/// Publishes the status and what of it is a metric.
+/// Publishes the status and updates the metrics derived from it.
 pub(crate) struct Publisher {
     sender: watch::Sender<Arc<GroupsStatus>>,
     metrics: Arc<Metrics>,
@@ -104,7 +103,7 @@ impl Publisher {
         metrics: Arc<Metrics>,
     ) -> (Self, watch::Receiver<Arc<GroupsStatus>>) {
         let status = GroupsStatus::of(groups);
-        // Whoever replaces the disk takes away what could be looked at: the log says what was wrong with it.
+        // Log the cause now, because replacing the disk destroys the evidence.
         if status.state == MemberState::Damaged {
             let reason = status.reason.as_deref().unwrap_or("");
             tracing::error!(member = %status.id, reason, "the member's disk is damaged: it neither votes nor serves");
@@ -121,7 +120,7 @@ impl Publisher {
         (publisher, receiver)
     }
 
-    /// Indexes moved: publish before long.
+    /// Schedules a publish because indexes advanced.
     pub(crate) fn moved(&mut self) {
         self.moved = true;
     }
@@ -158,7 +157,7 @@ impl Publisher {
         true
     }
 
-    /// Writes what an operator wants to see to the log: who leads, and what state the member is in.
+    /// Logs changes of leader, member state and degradation.
     fn tell(&mut self, status: &GroupsStatus) {
         let (state, ailment) = {
             let latest = self.sender.borrow();
@@ -166,9 +165,9 @@ impl Publisher {
         };
         match status.ailment {
             Some(now) if Some(now) != ailment => {
-                tracing::warn!(why = words(now), "this member is not fit to lead")
+                tracing::warn!(why = words(now), "this member is degraded and avoids leadership")
             }
-            None if ailment.is_some() => tracing::info!("this member is fit to lead again"),
+            None if ailment.is_some() => tracing::info!("this member is no longer degraded"),
             _ => {}
         }
         if status.state != state {

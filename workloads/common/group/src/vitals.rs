@@ -1,4 +1,4 @@
-//! What a member of groups tells of itself at `/status` and `/readyz`.
+//! A group member's `/status` and `/readyz` endpoints.
 
 use std::sync::Arc;
 
@@ -12,9 +12,9 @@ use tokio_util::sync::CancellationToken;
 use crate::ailments::{code, words};
 use crate::status::GroupsStatus;
 
-/// A member whose one group is all that it serves.
+/// Status and readiness of a member that serves a single group.
 pub struct GroupVitals {
-    /// Who it is.
+    /// Static information about the member.
     pub about: About,
     /// The group.
     pub group: GroupId,
@@ -54,7 +54,7 @@ impl Vitals for GroupVitals {
     }
 }
 
-/// What ails the member. One that has no space, or is slow, serves reads: it stays ready.
+/// The member's degradation as a status problem. A full or slow member still serves reads, so it stays ready.
 fn problem(groups: &GroupsStatus) -> Option<MemberProblem> {
     groups.ailment.map(|ailment| MemberProblem {
         code: code(ailment).into(),
@@ -62,8 +62,8 @@ fn problem(groups: &GroupsStatus) -> Option<MemberProblem> {
     })
 }
 
-/// A voter within its lag bound that knows a leader: what is ready counts for the quorum, so that a budget for
-/// disruptions counts what matters.
+/// A member is ready if it is a voter within the lag bound and knows a leader. Ready pods then count towards the quorum,
+/// which makes the PodDisruptionBudget meaningful.
 fn readiness(groups: &GroupsStatus, id: GroupId) -> Result<(), String> {
     match groups.state {
         MemberState::Running => {}
@@ -156,7 +156,7 @@ mod tests {
             assert_eq!(readiness(&groups, 1), Ok(()));
         }
         groups.left_behind = true;
-        assert!(readiness(&groups, 1).unwrap_err().contains("stands still"));
+        assert!(readiness(&groups, 1).unwrap_err().contains("is stalled"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The one writer of the one log: whatever waits is written and made durable with one fsync.
+//! The WAL writer thread. It appends all queued records and syncs them with one fsync (group commit).
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -14,10 +14,10 @@ use crate::fatal::Fatal;
 use crate::lanes::Alarm;
 use crate::metrics::Metrics;
 
-/// So many rounds share one fsync at most, so that the first of them does not wait for ever.
+/// Maximum number of rounds per fsync, so that the first round does not wait indefinitely.
 const MAX_ROUNDS: usize = 256;
 
-/// What the writer is asked for, in order.
+/// A job for the writer. Jobs run in order.
 #[derive(Debug)]
 pub(crate) enum Job {
     /// Append, and make durable.
@@ -50,7 +50,7 @@ impl Writer {
         Ok(Self { jobs, thread })
     }
 
-    /// Ends the thread once all that is queued is durable; join it where one may block.
+    /// Lets the thread exit once its queue is durable. Join the returned handle where blocking is allowed.
     pub(crate) fn close(self) -> JoinHandle<()> {
         self.thread
     }
@@ -91,7 +91,7 @@ fn write(
             metrics.fsync_seconds.observe(begun.elapsed().as_secs_f64());
             metrics.fsync_rounds.observe(rounds as f64);
         }
-        // After the answer: nobody waits for old segments to go.
+        // Delete segments after reporting the sync, because nothing waits for the deletion.
         if let Some(segment) = below {
             log.drop_below(segment)?;
         }

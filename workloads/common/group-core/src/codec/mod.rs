@@ -1,5 +1,5 @@
-//! [`PeerMessage`] as bytes. Decoding allocates no more than a small multiple of what came, which the transport
-//! bounds; it never panics; what it does not know is an error.
+//! Protobuf codec for [`PeerMessage`]. Decoding never panics and rejects unknown message kinds. It allocates at most a
+//! small multiple of the input size, which the transport bounds.
 
 mod raft;
 mod reply;
@@ -17,10 +17,10 @@ use crate::proto::{self, CodecError};
 use raft::RaftProto;
 use reply::ReplyProto;
 
-/// A peer that claims more is not believed: sums are made of it.
+/// Cap on the write latency that a peer reports, so that arithmetic on it cannot overflow.
 const MAX_WRITE: Duration = Duration::from_secs(3600);
 
-/// The bytes of a message.
+/// Encodes a peer message.
 pub fn encode_message(message: &PeerMessage) -> Bytes {
     let kind = match &message.body {
         PeerBody::Raft(message) => Kind::Raft(message.into()),
@@ -65,7 +65,7 @@ pub fn encode_message(message: &PeerMessage) -> Bytes {
     .into()
 }
 
-/// The message of these bytes; commands in it share their memory.
+/// Decodes a peer message. Commands in it share the memory of `bytes`.
 pub fn decode_message(bytes: Bytes) -> Result<PeerMessage, CodecError> {
     let envelope = Envelope::decode(bytes)?;
     let body = match envelope

@@ -1,10 +1,9 @@
-//! The consensus core's messages.
+//! Protobuf encoding of Raft messages.
 
 use quorate_raft::{Body, Conflict, Message};
 
 use crate::proto::{self, CodecError};
 
-/// A message of the consensus core.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct RaftProto {
     #[prost(uint64, tag = "1")]

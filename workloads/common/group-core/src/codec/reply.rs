@@ -1,11 +1,10 @@
-//! Answers to forwarded commands.
+//! Protobuf encoding of replies to forwarded commands.
 
 use quorate_raft::MemberId;
 
 use crate::ask::{Refused, Reply};
 use crate::proto::{self, CodecError};
 
-/// What became of a forwarded command.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ReplyProto {
     #[prost(oneof = "ReplyKind", tags = "1, 2, 3, 4, 5, 6, 7")]
@@ -58,7 +57,7 @@ impl From<&Reply> for ReplyProto {
             Reply::Refused(Refused::ReadOnly) => ReplyKind::ReadOnly(true),
             Reply::Refused(Refused::NoGroup(group)) => ReplyKind::NoGroup(*group),
             Reply::Refused(refused) => ReplyKind::OutOfService(refused.to_string()),
-            // No forwarded command is answered otherwise; "unknown" promises nothing.
+            // Forwarded commands never get the other replies. `Unknown` is the safe fallback.
             Reply::Unknown
             | Reply::Ready
             | Reply::Stale { .. }

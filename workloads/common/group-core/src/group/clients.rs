@@ -1,4 +1,4 @@
-//! What clients and administrators ask of a group.
+//! Handles client and admin requests to one group, and commands forwarded by followers.
 
 use bytes::Bytes;
 use quorate_raft::{Change, Index, Input as CoreInput, MemberId, Role, Ticket};
@@ -13,7 +13,7 @@ use crate::requests::{Copy, Kind, Origin};
 use crate::round::Round;
 
 impl Group {
-    /// Takes a request in; [`Request::Bootstrap`] and [`Request::SetAside`] are for all groups.
+    /// Handles a request. [`Request::Bootstrap`] and [`Request::Quarantine`] are handled earlier, for all groups.
     pub(crate) fn request(&mut self, ticket: Ticket, request: Request, round: &mut Round<'_>) {
         if self.gone {
             let why = "this member was removed from the group".to_owned();
@@ -53,19 +53,19 @@ impl Group {
                 self.flush_first.push(ticket);
                 self.compaction.ask(0);
             }),
-            // The group is here already.
+            // The group already exists.
             Request::Bootstrap { .. } => {
                 round.reply(ticket, Reply::Done);
                 Ok(())
             }
-            Request::SetAside { .. } => Err(Refused::SetAside("this member is sound".into())),
+            Request::SetAside { .. } => Err(Refused::SetAside("this member is not damaged".into())),
         };
         if let Err(refused) = taken {
             round.reply(ticket, Reply::Refused(refused));
         }
     }
 
-    /// A command of a client here: appended if this member leads, else sent to the leader, once.
+    /// Proposes a local client's command if this member leads, and otherwise forwards it to the leader, once.
     fn command(
         &mut self,
         ticket: Ticket,
@@ -98,9 +98,9 @@ impl Group {
         self.send(leader, PeerBody::Forward { term, id, command }, None, round);
     }
 
-    /// Another member has sent a client's command. What this answers must hold for every copy of it: it is taken
-    /// only by the leader of the term in which it was sent, and there only the first copy counts. Who may have been
-    /// that leader in an earlier life can only say that it does not know.
+    /// Handles a forwarded command. The reply must be true for every duplicate of the message, so only the leader of
+    /// `term` accepts it, and only the first copy. A member that may have been that leader before a restart can only reply
+    /// `Unknown`.
     pub(super) fn forwarded(
         &mut self,
         from: MemberId,
@@ -133,15 +133,15 @@ impl Group {
             return Err(self.no_leader());
         }
         self.check_room(round)?;
-        // What is in the log stops every member that cannot decode it.
+        // An undecodable entry in the log would stop every member.
         let command = Command::decode(command).map_err(|error| {
-            Refused::OutOfService(format!("the forwarded command cannot be taken: {error}"))
+            Refused::OutOfService(format!("the forwarded command cannot be decoded: {error}"))
         })?;
         let body = self.checked(command.body, round)?;
         self.propose(Origin::Member { from, id }, body, round)
     }
 
-    /// Has the machine check a write, and records the required level in it for the leader and for those that apply it.
+    /// Has the state machine validate a write, and records the required feature level in the command.
     fn checked(&self, mut body: Body, round: &Round<'_>) -> Result<Body, Refused> {
         if let Body::Write { command, level, .. } = &mut body
             && let Some(machine) = &round.shared.machine
@@ -151,8 +151,8 @@ impl Group {
         Ok(body)
     }
 
-    /// A leader takes nothing that its own disk, or those of a quorum, have no room for: what is in the log is written by
-    /// everybody, and a member whose disk is full to the last byte ends.
+    /// Refuses writes unless the leader and a quorum have free space. Every member must store what is in the log, and a
+    /// member exits when its disk is completely full.
     fn check_room(&self, round: &Round<'_>) -> Result<(), Refused> {
         let (me, fitness) = (round.shared.id, &round.shared.fitness);
         let has_room = |id| id == me || !fitness.is_peer_full(id);
@@ -162,8 +162,8 @@ impl Group {
         }
     }
 
-    /// What is in the log is applied by every member: none but what the group was raised to may come into it, whatever this build
-    /// knows.
+    /// Refuses commands above the group's feature level, even if this build supports them, because every member must
+    /// apply them. A raise is limited to the level of this build.
     fn check_level(&self, body: &Body, round: &Round<'_>) -> Result<(), Refused> {
         let known = round.shared.config.feature_level;
         let (needed, level) = match body {
@@ -177,7 +177,7 @@ impl Group {
         }
     }
 
-    /// Whoever took the request in, the time in the command is the leader's that puts it into the log.
+    /// Proposes a command, stamped with this leader's time regardless of which member received it.
     fn propose(
         &mut self,
         origin: Origin,
@@ -220,7 +220,7 @@ impl Group {
         if let Change::AddLearner(id, contact) = &change
             && self.removed.contains(id)
         {
-            // Whoever was removed before it knew the group's members asks none of them, so nobody has told it yet.
+            // A member removed before it learned the configuration contacts no peer, so it has not been notified yet.
             round.send(*id, contact.clone(), PeerBody::YouWereRemoved, None);
             return Err(Refused::Removed(*id));
         }

@@ -1,6 +1,6 @@
-//! Leadership goes to who is fit for it: a leader that is not hands over to a member that is better, and one that would
-//! lead badly lets others stand first. Each hand-over ends at a member that ails less, and whoever has handed over waits
-//! before it does so again: two bad members never play ball.
+//! Automatic leadership transfer. A degraded leader transfers to a healthier voter, and a degraded follower defers its
+//! campaign. Transfers only go to a strictly healthier member and are rate-limited, so leadership cannot bounce between
+//! two degraded members.
 
 use std::cmp::Reverse;
 
@@ -12,20 +12,21 @@ use crate::io::Effect;
 use crate::planted::planted;
 use crate::round::Round;
 
-/// What a group remembers of its hand-overs.
+/// A group's automatic transfer state.
 #[derive(Debug, Default)]
 pub(super) struct Handovers {
-    /// The next may begin then.
+    /// The earliest time for the next transfer.
     next: quorate_raft::Now,
-    /// The one under way.
+    /// The latest transfer started.
     ticket: Option<Ticket>,
-    /// As told to the core.
+    /// The value last passed to the Raft core.
     stands_last: bool,
 }
 
 impl Group {
-    /// Whether others have gone on without this member's disk: a quorum, or one that holds more than a leader does. If the
-    /// third needs a snapshot, which only the leader could read for it, nothing is committed before that one leads.
+    /// Whether the group has advanced beyond this member's disk: a quorum has, or one follower holds more than this leader.
+    /// In the second case, if the third member needs a snapshot from the stalled leader, nothing commits until that
+    /// follower leads.
     pub(crate) fn is_left_behind(&self) -> bool {
         let raft = &self.raft;
         let durable = raft.durable();
@@ -37,8 +38,7 @@ impl Group {
         !self.gone && (raft.commit() > durable.min(raft.applied()) || others())
     }
 
-    /// Before the core is told the time: how late a leader's heartbeat is tells of its processor, and a member that is not
-    /// fit to lead is to know that before it stands.
+    /// Runs before the Raft tick. Records how late the heartbeat is, and tells the core whether to defer campaigning.
     pub(super) fn examine(&mut self, round: &mut Round<'_>) {
         if self.raft.role() == Role::Leader
             && let Some(late) = round.now.checked_sub(self.raft.deadline())
@@ -51,13 +51,13 @@ impl Group {
         }
     }
 
-    /// Lets another lead that does it better.
+    /// Transfers leadership if this member is degraded and a healthier voter exists.
     pub(super) fn yield_to_the_fit(&mut self, round: &mut Round<'_>) {
         let Some(ailment) = round.shared.fitness.ailment() else {
             return;
         };
         let too_soon = round.now < self.handovers.next || self.raft.lead_transferee().is_some();
-        // What stands still everywhere is nobody's fault: there is no quorum elsewhere that could go on.
+        // If every disk is stalled, no other quorum could make progress either.
         let in_vain = ailment == Ailment::Still && !self.is_left_behind();
         if !self.raft.is_ready() || too_soon || in_vain || planted!(LeadsOnWhateverAilsIt) {
             return;
@@ -76,7 +76,7 @@ impl Group {
         self.core(CoreInput::Transfer { ticket, to }, round);
     }
 
-    /// Who would lead best of those that hold all that is committed, and what ails it.
+    /// The healthiest active voter that holds all committed entries, with its degradation.
     pub(super) fn successor(&self, round: &Round<'_>) -> Option<(Option<Ailment>, MemberId)> {
         let (raft, shared) = (&self.raft, &*round.shared);
         let voters = &raft.configuration().voters;
@@ -92,7 +92,7 @@ impl Group {
         Some((ails, id))
     }
 
-    /// What came of a transfer. One of which the successor never heard is tried again before long.
+    /// Handles the end of a transfer. If `TimeoutNow` was never sent, the retry comes after a tenth of the interval.
     pub(super) fn handed_over(&mut self, ticket: Ticket, handover: Handover, round: &Round<'_>) {
         if self.handovers.ticket == Some(ticket) && handover == Handover::Failed {
             self.handovers.next = round.now + round.shared.config.hand_over_every / 10;

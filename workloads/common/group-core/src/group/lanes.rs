@@ -1,4 +1,4 @@
-//! A group's work on disk: what is under way in the state lane, and what its end brings about.
+//! Schedules a group's disk tasks (apply, flush, snapshot install) and handles their results.
 
 use quorate_raft::{Entry, Index, Input as CoreInput, MemberId, SnapshotMeta, Term};
 
@@ -11,14 +11,14 @@ use crate::round::Round;
 use crate::types::Outcome;
 use crate::work::{Task, TaskKind, TaskResult};
 
-/// How many entries one [`Task::Apply`] holds at most: bounds its batch.
+/// Maximum number of entries in one [`Task::Apply`], which bounds its write batch.
 const MAX_APPLY: usize = 4096;
 
-/// How much more than usual the log may hold for a snapshot under way.
+/// While a snapshot is being sent, the log may grow to this multiple of `compact_after_bytes`.
 const HOLD_FACTOR: u64 = 4;
 
 impl Group {
-    /// Begins the next task of the state lane if none is under way.
+    /// Starts the next state lane task unless one is running.
     pub(super) fn pump(&mut self, round: &mut Round<'_>) {
         self.flush_wanted |= self.compaction.begin_flush(&round.shared.config);
         if self.state_busy {
@@ -63,7 +63,7 @@ impl Group {
         }
     }
 
-    /// A task is done. The error is why this member must not go on.
+    /// Handles a task result. An error means that this member must stop serving.
     pub(crate) fn done(&mut self, result: TaskResult, round: &mut Round<'_>) -> Result<(), String> {
         match result {
             TaskResult::Applied {
@@ -153,14 +153,14 @@ impl Group {
         self.gone |= self.removed.contains(&round.shared.id);
     }
 
-    /// The state has got on, and the next task may begin.
+    /// Reports apply progress to the health monitor.
     fn state_moved(&mut self, round: &mut Round<'_>) {
         if std::mem::replace(&mut self.state_waits, !self.queue.is_empty()) {
             round.shared.fitness.worked(self.state_waits);
         }
     }
 
-    /// Everything up to `flushed` is durable in the state: the log may be cut.
+    /// Compacts the log after the state became durable up to `flushed`.
     fn flushed(&mut self, flushed: Index, round: &mut Round<'_>) {
         let (config, applied) = (&round.shared.config, self.raft.applied());
         let room = self.raft.bytes_held() < config.compact_after_bytes.saturating_mul(HOLD_FACTOR);
@@ -225,7 +225,7 @@ impl Group {
                 self.send_snapshots(actions, round);
             }
             TaskKind::OpenPart | TaskKind::WritePart => self.receiver.failed(),
-            // The first three never fail like this; the others have left nothing that is not done again.
+            // The first three never fail this way. The others leave nothing that is not redone later.
             TaskKind::Apply
             | TaskKind::Flush
             | TaskKind::Install

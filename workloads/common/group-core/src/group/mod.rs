@@ -1,4 +1,4 @@
-//! One group on this member: its core, its requests and reads, its snapshots, its place in the log.
+//! One Raft group on this member: the Raft core, pending requests and reads, snapshots, and its records in the shared WAL.
 
 mod clients;
 mod handover;
@@ -29,18 +29,18 @@ use handover::Handovers;
 /// The feature level of a group that was never raised.
 pub const FIRST_LEVEL: u32 = 1;
 
-/// What a group begins with.
+/// The initial state of a group.
 pub(crate) struct Start {
     pub raft: Raft,
-    /// The configuration applied last.
+    /// The last applied configuration.
     pub configuration: Configuration,
     /// The identities that were removed from the group.
     pub removed: BTreeSet<MemberId>,
-    /// Where its log durably begins.
+    /// The durable start of the group's log.
     pub log_start: Position,
-    /// What the log holds for members that lag.
+    /// Tracks the entries retained for slow followers.
     pub compaction: Compaction,
-    /// The feature level that it was raised to; 0 if it never was.
+    /// The group's feature level; 0 if never raised.
     pub level: u32,
 }
 
@@ -52,30 +52,30 @@ pub(crate) struct Group {
     sender: Sender,
     receiver: Receiver,
     compaction: Compaction,
-    /// The configuration applied last, and those on their way into the state.
+    /// The last applied configuration. `upcoming` holds the committed ones not yet applied.
     configuration: Configuration,
     upcoming: VecDeque<(Index, Configuration)>,
     removed: BTreeSet<MemberId>,
-    /// This identity was removed: nothing is done any more.
+    /// This member was removed from the group, which now ignores all input.
     gone: bool,
-    /// Committed and not yet given to the state.
+    /// Committed entries not yet passed to an apply task.
     queue: VecDeque<Entry>,
-    /// A task of the state lane is under way.
+    /// A state lane task is running.
     state_busy: bool,
-    /// Committed entries wait for the state, or are being applied.
+    /// Committed entries are queued or being applied.
     state_waits: bool,
-    /// What was applied is to be made durable.
+    /// The applied state should be flushed.
     flush_wanted: bool,
-    /// Administrators who wait for a snapshot: first for the flush, then for the file.
+    /// Snapshot requests wait here for the flush, and then in the next field for the file.
     flush_first: Vec<Ticket>,
     file_next: Vec<Ticket>,
-    /// Writes of the core that are not durable, with the write of the common log that each is part of.
+    /// Pending writes of the Raft core, each with the WAL write that contains it.
     writes: VecDeque<(WriteId, WriteId)>,
-    /// Where the log begins, as written but not yet durable, and as durable.
+    /// Log starts that are written to the WAL but not yet durable.
     starts: VecDeque<(WriteId, Index)>,
     durable_start: Index,
     handovers: Handovers,
-    /// The feature level in force, as applied here.
+    /// The feature level as applied on this member.
     level: u32,
 }
 
@@ -132,7 +132,7 @@ impl Group {
         &self.removed
     }
 
-    /// Where the group's log durably begins.
+    /// The durable start index of the group's log.
     pub(crate) fn durable_start(&self) -> Index {
         self.durable_start
     }
@@ -154,7 +154,7 @@ impl Group {
             .min()
     }
 
-    /// Time has passed.
+    /// Runs the timers.
     pub(crate) fn tick(&mut self, round: &mut Round<'_>) {
         if self.gone {
             return;
@@ -182,7 +182,7 @@ impl Group {
         self.answer(lost, round);
     }
 
-    /// The common log is durable up to a write.
+    /// Handles the WAL becoming durable up to write `up_to`.
     pub(crate) fn written(&mut self, up_to: WriteId, round: &mut Round<'_>) {
         let mut durable = None;
         while let Some((own, _)) = self.writes.pop_front_if(|(_, common)| *common <= up_to) {
@@ -198,7 +198,7 @@ impl Group {
         }
     }
 
-    /// Cuts the log up to `index` even if nothing is due: it holds back a segment of the common log.
+    /// Requests compaction up to `index` even if no threshold is reached, because the group pins a WAL segment.
     pub(crate) fn let_go(&mut self, index: Index) {
         if index <= self.raft.applied() {
             self.compaction.ask(index);
@@ -222,7 +222,7 @@ impl Group {
         self.pump(round);
     }
 
-    /// This member goes out of service: everybody who waits is told that nothing more will be known here.
+    /// Takes the group out of service and fails all pending requests.
     pub(crate) fn retire(&mut self, why: &str, round: &mut Round<'_>) {
         let waiting = self.requests.abandon(round.shared);
         self.answer(waiting, round);
@@ -291,7 +291,7 @@ impl Group {
         }
     }
 
-    /// Puts a write of the core into the round's write of the common log.
+    /// Adds a write of the Raft core to this round's WAL write.
     fn write(&mut self, write: Write, round: &mut Round<'_>) {
         let Write {
             id,
@@ -312,7 +312,7 @@ impl Group {
         }
     }
 
-    /// The write of the common log that holds one of the core's; `None` when it is durable.
+    /// The WAL write that contains the core's write `own`; `None` if it is already durable.
     fn common(&self, own: WriteId) -> Option<WriteId> {
         self.writes
             .iter()
@@ -343,7 +343,7 @@ impl Group {
         }
     }
 
-    /// Where a member is, by the configuration in force or the one applied last.
+    /// A member's contact, from the current or the last applied configuration.
     pub(crate) fn contact(&self, id: MemberId) -> Option<&Contact> {
         let in_force = self.raft.configuration().contacts.get(&id);
         in_force.or_else(|| self.configuration.contacts.get(&id))

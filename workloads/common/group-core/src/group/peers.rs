@@ -1,4 +1,4 @@
-//! What other members say to a group, and how snapshots travel between them.
+//! Handles a group's peer messages and drives snapshot transfers.
 
 use quorate_raft::{Input as CoreInput, MemberId};
 
@@ -11,7 +11,7 @@ use crate::types::SnapshotFile;
 use crate::work::Task;
 
 impl Group {
-    /// Takes a message in.
+    /// Handles a message from a peer.
     pub(crate) fn receive(&mut self, from: MemberId, body: PeerBody, round: &mut Round<'_>) {
         if self.gone {
             return;
@@ -50,13 +50,13 @@ impl Group {
                     self.receive_snapshots(action, round);
                 }
             }
-            // A member of the same cluster says so, and only a committed removal makes it say so. Whether it stands
-            // in the configuration that this member knows says nothing: everybody may have been exchanged since.
+            // Only a member of this cluster can send this, and only after a committed removal. The sender need not be in
+            // the locally known configuration, because all members may have been replaced since.
             PeerBody::YouWereRemoved => self.gone = true,
         }
     }
 
-    /// Whoever offers it, a snapshot holds only what is committed; a leader of an earlier term is not waited for.
+    /// Handles a snapshot offer. Any snapshot is safe, as it holds only committed state, but stale terms are ignored.
     fn offered(
         &mut self,
         from: MemberId,

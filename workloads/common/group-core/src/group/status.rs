@@ -1,4 +1,4 @@
-//! What a group says of itself.
+//! Status, readiness and restart blockers of one group.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ impl Group {
         }
     }
 
-    /// Within the lag bound of what this member knows to be committed, as one that hears a leader.
+    /// Whether this member knows a leader and has applied to within the lag bound of its commit index.
     pub(crate) fn caught_up(&self, config: &Config) -> bool {
         let raft = &self.raft;
         let lag = raft.commit().saturating_sub(raft.applied());

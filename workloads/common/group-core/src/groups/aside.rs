@@ -1,5 +1,5 @@
-//! How a member gives its identity up: its groups have removed it, or its data is damaged and the operator has it make
-//! way. A mark on the disk says so; the next start acts on it.
+//! Quarantine: a member gives up its identity when all its groups removed it, or when the operator replaces its damaged
+//! data. It writes a marker file, and the next start moves the data away.
 
 use quorate_raft::{MemberId, Now, Ticket};
 
@@ -11,13 +11,13 @@ use crate::types::GroupId;
 use crate::work::{Task, TaskResult};
 
 impl Groups {
-    /// Whether damaged data can make way for a new identity on the same disk; else only another disk helps.
+    /// Whether the damaged data can be quarantined on this disk. If not, the member needs a new disk.
     pub fn can_set_aside(&self) -> bool {
         let known = self.shared.id != MemberId(0);
         self.damage.is_some() && known && !self.aside.standing && self.aside.failed.is_none()
     }
 
-    /// When this identity was removed from all its groups, it is out of service, now and after a restart.
+    /// Takes the member out of service, durably, once all its groups have removed it.
     pub(super) fn stand_aside(&mut self, now: Now, out: &mut Vec<Effect>) {
         let group = self.groups.keys().next().copied();
         if let Some(group) = group
@@ -56,7 +56,7 @@ impl Groups {
     fn may_set_aside(&self, incarnation: MemberId) -> Result<(), String> {
         let id = self.shared.id;
         if id == MemberId(0) {
-            return Err("the identity cannot be read, so nobody knows whose data it is".into());
+            return Err("the identity cannot be read, so the owner of the data is unknown".into());
         }
         if incarnation != id {
             return Err(format!(
@@ -66,7 +66,7 @@ impl Groups {
         match self.out_of_service() {
             Some(_) => Ok(()),
             None => Err(
-                "this member is sound: remove it from the group, and it sets its data aside itself"
+                "this member is not damaged: remove it from the group, and it quarantines its data itself"
                     .into(),
             ),
         }
@@ -92,8 +92,8 @@ impl Groups {
             return removed.then(|| "this member was removed from its group".into());
         };
         let becomes = match (&self.aside.failed, self.aside.standing) {
-            (_, true) => ", and is set aside at the next start".to_owned(),
-            (Some(failed), false) => format!(", and cannot be set aside ({failed})"),
+            (_, true) => ", and will be quarantined at the next start".to_owned(),
+            (Some(failed), false) => format!(", and cannot be quarantined ({failed})"),
             (None, false) => String::new(),
         };
         Some(format!(
@@ -101,7 +101,7 @@ impl Groups {
         ))
     }
 
-    /// What a member that is out of service makes of an input.
+    /// Handles an input while the member is out of service.
     pub(super) fn refuse(&mut self, input: Input, out: &mut Vec<Effect>) {
         match input {
             Input::Request {

@@ -1,4 +1,4 @@
-//! What a member has begun beside the work of its groups, and who waits for it.
+//! Pending member-level operations (bootstrap and quarantine) and the requests that wait for them.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crate::ask::{Refused, Reply};
 use crate::io::Effect;
 use crate::types::GroupId;
 
-/// Groups whose first entry is on its way to the disk.
+/// Groups whose first entry is not yet durable.
 #[derive(Debug, Default)]
 pub(super) struct Bootstraps(pub(super) BTreeMap<GroupId, Pending>);
 
@@ -40,14 +40,14 @@ impl Bootstraps {
     }
 }
 
-/// How far this identity is given up.
+/// Progress of giving up this identity.
 #[derive(Debug, Default)]
 pub(super) struct Aside {
-    /// That this identity is given up has been told to the disk.
+    /// The removal marker was written, or is being written.
     pub(super) standing: bool,
-    /// Who waits for damaged data to be given up.
+    /// Pending quarantine requests.
     pub(super) tickets: Vec<Ticket>,
-    /// Why the disk did not take the mark.
+    /// Why the marker could not be written.
     pub(super) failed: Option<String>,
 }
 

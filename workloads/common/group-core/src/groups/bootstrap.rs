@@ -1,5 +1,5 @@
-//! Making a group of this one member. It exists from the moment its first entry is durable, never before: a crash
-//! leaves the group or nothing.
+//! Bootstraps a single-member group. The group exists only once its first entry is durable, so a crash leaves either the
+//! whole group or nothing.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +54,7 @@ impl Groups {
             ));
         }
         if let Some(known) = self.groups.get(&group) {
-            // Bootstrapped long ago, or a member in any other way: that the group exists is what was asked.
+            // The request only asks that the group exists. It does not matter how this member joined it.
             let serves = known.raft().last_index() > 0;
             return if serves {
                 Ok(())

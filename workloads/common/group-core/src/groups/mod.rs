@@ -1,4 +1,4 @@
-//! All groups of one process.
+//! Multi-Raft: all groups of one process, sharing one WAL.
 
 mod aside;
 mod begun;
@@ -25,20 +25,20 @@ use crate::work::TaskResult;
 
 use begun::{Aside, Bootstraps};
 
-/// How many groups a member takes part in at most.
+/// Maximum number of groups on one member.
 const MAX_GROUPS: usize = 1 << 16;
 
-/// What one member decides, for all its groups. Take in all inputs at hand with [`Groups::step`], then end the round
-/// with [`Groups::flush`]: so that all groups share one write, one fsync and one message per member.
+/// The sans-io state machine of one member, for all its groups. Pass all available inputs to [`Groups::step`], then end
+/// the round with [`Groups::flush`], so that all groups share one write, one fsync and one batch of messages per peer.
 pub struct Groups {
     shared: Shared,
     groups: BTreeMap<GroupId, Group>,
     /// When each group's tick is due.
     timers: BTreeSet<(Now, GroupId)>,
     armed: BTreeMap<GroupId, Now>,
-    /// The groups that something happened to in this round.
+    /// The groups that received input in this round.
     touched: BTreeSet<GroupId>,
-    /// What is not durable yet.
+    /// WAL writes that are not yet durable.
     writes: VecDeque<Written>,
     index: LogIndex,
     bootstraps: Bootstraps,
@@ -47,11 +47,11 @@ pub struct Groups {
     aside: Aside,
 }
 
-/// One write of the common log.
+/// A WAL write that is not yet durable.
 #[derive(Debug)]
 struct Written {
     id: WriteId,
-    /// When it was given out, by the time of the member's watch.
+    /// When the write was issued, on the health monitor's clock.
     at: Now,
     /// The highest index of each group's entries in it; 0: none.
     groups: BTreeMap<GroupId, Index>,
@@ -80,14 +80,14 @@ impl Groups {
             damage: None,
             aside: Aside::default(),
         };
-        // Time runs from the start on, not from the first message: a group of one gets none.
+        // Arm the timers now: a single-member group never receives a message that would do it.
         for group in groups.touched.clone() {
             groups.arm(group);
         }
         groups
     }
 
-    /// A member whose data cannot be trusted: it serves its status and takes part in nothing.
+    /// A damaged member, which only serves its status.
     pub(crate) fn damaged(config: Config, id: MemberId, why: String) -> Self {
         let mut groups = Self::new(config, id, BTreeMap::new(), LogIndex::default());
         groups.damage = Some(why);
@@ -99,7 +99,7 @@ impl Groups {
         self.shared.machine = Some(machine);
     }
 
-    /// Takes one input in. `out` only grows.
+    /// Handles one input and appends effects to `out`.
     pub fn step(&mut self, input: Input, now: Now, out: &mut Vec<Effect>) {
         if self.out_of_service().is_some() {
             return self.refuse(input, out);
@@ -152,7 +152,7 @@ impl Groups {
             self.with(group, now, out, |group, round| group.flush(round));
             self.arm(group);
         }
-        // Whatever else happened to a group in this round was part of its flush.
+        // The flush has covered everything that touched a group in this round.
         self.touched.clear();
         if let Some(why) = self.shared.lost.take() {
             return self.give_up(why, now, out);
@@ -196,8 +196,7 @@ impl Groups {
         });
     }
 
-    /// A group appears here when its leader addresses this member: then it stands in the group's configuration, or
-    /// stood there.
+    /// Creates a group when a peer's message shows that this member is or was in its configuration.
     fn join(&mut self, group: GroupId, body: &PeerBody, now: Now) -> bool {
         let is_or_was_member = match body {
             PeerBody::Raft(message) => matches!(message.body, Body::Append { .. }),
@@ -215,7 +214,7 @@ impl Groups {
 
     fn add(&mut self, group: GroupId, restored: Restored, now: Now) -> bool {
         let configuration = restored.snapshot.configuration.clone();
-        // The configuration was validated at the start and the log is of our own making.
+        // The configuration was validated at startup, and the log was built here.
         let Ok(raft) = Raft::new(
             self.shared.config.raft(self.shared.id, group),
             restored,
@@ -297,7 +296,7 @@ impl Groups {
         self.drop_segments(begun, out);
     }
 
-    /// Gives up what no group needs; when too much is held back, asks those that hold it back to let go.
+    /// Drops WAL segments that no group needs. If too many remain, compacts the groups that pin the oldest.
     fn drop_segments(&mut self, begun: bool, out: &mut Vec<Effect>) {
         let groups = &self.groups;
         let start = |group: GroupId| groups.get(&group).map_or(0, Group::durable_start);
@@ -316,7 +315,7 @@ impl Groups {
         }
     }
 
-    /// Gives the round's records out as one write.
+    /// Emits the round's records as one WAL write.
     fn write(&mut self, out: &mut Vec<Effect>) {
         let records = std::mem::take(&mut self.shared.records);
         if records.is_empty() {
@@ -344,7 +343,7 @@ impl Groups {
             self.with(group, now, out, |group, round| group.retire(why, round));
         }
         self.bootstraps.retire(why, out);
-        // Answers to forwarded commands go out; nothing that would rest on the disk does.
+        // Replies to forwarded commands are still sent. Messages that wait for a write are dropped.
         out.extend(
             self.shared
                 .sends

@@ -1,4 +1,4 @@
-//! What can be seen of the groups from outside.
+//! Read-only accessors for status, readiness and metrics.
 
 use quorate_raft::{Contact, MemberId, Raft, Ticket};
 use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
@@ -14,7 +14,7 @@ impl Groups {
         self.shared.id
     }
 
-    /// What this member is able to do.
+    /// The member's lifecycle state.
     pub fn state(&self) -> MemberState {
         match &self.damage {
             _ if self.aside.is_standing() => MemberState::Removed,
@@ -24,7 +24,7 @@ impl Groups {
         }
     }
 
-    /// Why, when it is not running, and what to do.
+    /// Why the member is not running, and the next step.
     pub fn reason(&self) -> Option<String> {
         match self.state() {
             MemberState::Running => None,
@@ -45,7 +45,7 @@ impl Groups {
                 .all(|group| group.ready(&self.shared.config) || group.is_gone())
     }
 
-    /// The numbers of the groups that it takes part in.
+    /// The ids of this member's groups.
     pub fn ids(&self) -> impl Iterator<Item = GroupId> + '_ {
         self.groups.keys().copied()
     }
@@ -68,7 +68,7 @@ impl Groups {
             .collect()
     }
 
-    /// Where a member is, as far as any group or message has told.
+    /// A member's contact, from any group's configuration or from its messages.
     pub fn contact(&self, id: MemberId) -> Option<&Contact> {
         self.groups
             .values()
@@ -86,29 +86,28 @@ impl Groups {
                 .any(|group| !removed(group) && group.contact(id).is_some())
     }
 
-    /// What keeps this member from leading well.
+    /// This member's degradation, if it is running.
     pub fn ailment(&self) -> Option<Ailment> {
         let ailment = self.shared.fitness.ailment();
         ailment.filter(|_| self.state() == MemberState::Running)
     }
 
-    /// Whether its log or its state stands still while a group goes on without it: then it can serve nothing.
+    /// Whether the disk is stalled while a group advances without it. Such a member cannot serve.
     pub fn is_left_behind(&self) -> bool {
         self.ailment() == Some(Ailment::Still) && self.groups.values().any(Group::is_left_behind)
     }
 
-    /// Requests that wait for an answer, and the bytes of commands among them.
+    /// The number of pending requests and the bytes of their commands.
     pub fn pending(&self) -> (usize, usize) {
         (self.shared.load.requests, self.shared.load.bytes)
     }
 
-    /// To whom, and under which mark, the request that was stepped just now was forwarded: the shell sends the
-    /// client's trace along.
+    /// The target and request id if the request just stepped was forwarded. The runtime uses it to attach the trace.
     pub fn forwarded(&self, group: GroupId, ticket: Ticket) -> Option<(MemberId, u64)> {
         self.groups.get(&group)?.latest_forwarded(ticket)
     }
 
-    /// The core of a group, for metrics and for the simulator's invariants.
+    /// A group's Raft core, for metrics and the simulator's invariants.
     pub fn raft(&self, group: GroupId) -> Option<&Raft> {
         self.groups.get(&group).map(Group::raft)
     }

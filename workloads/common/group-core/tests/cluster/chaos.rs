@@ -1,4 +1,4 @@
-//! Random faults from a seed over whole members; what every answer promised is checked against the state.
+//! Runs whole members under seeded random faults, and checks every reply against the final state.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ const SEEDS: u64 = 40;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Waiting,
-    /// Applied, and answered at this time.
+    /// Applied, and acknowledged at this time.
     Applied(Duration),
     /// Refused: never applied.
     Never,
-    /// Anything may be.
+    /// May or may not have been applied.
     Unknown,
 }
 
-/// One write of a key of its own: the key's sum says how often it was applied.
+/// A write to a unique key, so that the key's value counts how often it was applied.
 struct Op {
     ticket: u64,
     member: String,
@@ -30,7 +30,7 @@ struct Op {
     fate: Fate,
 }
 
-/// A read that waits, and how many operations were there when it was asked.
+/// A pending read and the time at which it was sent.
 struct Reading {
     ticket: u64,
     member: String,
@@ -41,7 +41,7 @@ struct Chaos {
     net: Net,
     ops: Vec<Op>,
     reads: Vec<Reading>,
-    /// The session, the number of its latest write and that write's operation.
+    /// The client session. The next fields are its latest sequence number and that write's index in `ops`.
     session: u64,
     sequence: u64,
     current: Option<usize>,
@@ -77,7 +77,7 @@ fn answers_hold_whatever_fails() {
     assert!(applied > 1000 && never > 100 && unknown > 100 && served > 500 && installed > 5);
 }
 
-/// Each planted bug breaks a promise that is checked here.
+/// Each planted bug violates one of these checks.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn planted_bugs_are_found() {
@@ -196,7 +196,7 @@ impl Chaos {
         self.net.rng.choice(names)
     }
 
-    /// Half of the writes belong to a session, whose next write waits for the last to be certain.
+    /// Half of the writes use the session, which retries each write until it is acknowledged.
     fn write(&mut self) {
         if self.net.rng.bool() {
             return self.send(None);
@@ -227,7 +227,7 @@ impl Chaos {
         });
     }
 
-    /// The session's write again, on any member, unless an answer may still come.
+    /// Retries the session's write on a random member, unless a reply is still pending.
     fn retry(&mut self) {
         let (Some(at), Some(member)) = (self.current, self.running()) else {
             return;
@@ -293,7 +293,7 @@ impl Chaos {
         }
     }
 
-    /// What was answered before `time` must be visible on the member.
+    /// Asserts that every write acknowledged before `time` is visible on the member.
     fn sees(&mut self, member: &str, time: Duration) {
         let Some(view) = read_state(&self.net.members[member].store, GROUP).unwrap() else {
             return;
@@ -316,7 +316,7 @@ impl Chaos {
         self.forget(&name);
     }
 
-    /// What waited on a member that crashed is never answered.
+    /// Gives up on the requests pending at a crashed member.
     fn forget(&mut self, name: &str) {
         for op in self
             .ops
@@ -365,7 +365,7 @@ impl Chaos {
         self.net.step(&name, Input::Unreachable(other));
     }
 
-    /// Adds, promotes or removes somebody, keeping three voters at least.
+    /// Adds, promotes or removes a member, keeping at least three voters.
     fn change(&mut self) {
         let (Some(leader), Some(name)) = (self.net.leader(), self.running()) else {
             return;

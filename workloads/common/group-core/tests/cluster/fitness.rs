@@ -1,4 +1,4 @@
-//! Leaders whose disk does not work: another leads before long, if there is a better one.
+//! A leader with a degraded disk transfers leadership if a healthier member exists.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::harness::*;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 
-/// A group of three that somebody writes to all the time, and its leader.
+/// A group of three under constant write load, and its leader.
 fn busy() -> (Net, String) {
     let mut net = Net::group_of(3, |_| {});
     write_for(&mut net, Duration::from_secs(2));
@@ -16,7 +16,7 @@ fn busy() -> (Net, String) {
     (net, leader)
 }
 
-/// Writes to every member in turn, and waits for no answer.
+/// Writes to every member in turn without waiting for replies.
 fn write_for(net: &mut Net, time: Duration) {
     let end = net.now + time;
     while net.now < end {
@@ -34,7 +34,7 @@ fn handovers(net: &mut Net) -> usize {
     counts.iter().sum()
 }
 
-/// Another leads within so long, writes are answered everywhere but on the sick member, and it does so for good.
+/// Asserts that another member leads within `within`, serves writes and stays the leader.
 #[track_caller]
 fn another_leads(mut net: Net, old: &str, within: Duration) -> Net {
     write_for(&mut net, within);
@@ -89,7 +89,7 @@ fn a_leader_whose_disk_is_full_hands_over_to_one_with_room() {
     assert!(net.groups(&leader).ready(), "it serves reads");
     net.answer(&leader, None, "add x 1");
 
-    // With one more there is no quorum that could write.
+    // With a second full disk, no quorum can write.
     let second = MEMBERS.into_iter().find(|name| *name != leader).unwrap();
     net.step(second, Input::ReadOnly(true));
     net.run_for(Duration::from_millis(300));
@@ -184,7 +184,7 @@ fn who_would_lead_badly_lets_others_stand_first() {
         net.heal();
         net.run_for(Duration::from_secs(3));
     }
-    // Where it is the only one left it leads all the same.
+    // If no healthy member is left, a degraded one still becomes the leader.
     net.step(&leader, Input::ReadOnly(true));
     net.crash(well);
     net.wait_leader();

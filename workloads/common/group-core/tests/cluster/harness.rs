@@ -1,4 +1,4 @@
-//! Members over simulated disks, one clock and a simple network, all in one thread.
+//! A single-threaded test cluster with simulated disks, one clock and a simple network.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub const GROUP: GroupId = 1;
 pub const CLUSTER: &str = "cluster";
 const STEP: Duration = Duration::from_millis(5);
 
-/// Adds numbers: `add KEY N` answers the new sum; `fill KEY N` sets a value of N bytes.
+/// A test state machine: `add KEY N` returns the new sum, and `fill KEY N` sets a value of N bytes.
 #[derive(Debug)]
 pub struct Adder;
 
@@ -61,27 +61,27 @@ pub struct Member {
 pub struct Running {
     pub groups: Groups,
     feature_level: u32,
-    /// As it was when [`Effect::Changed`] came last.
+    /// The status as of the last [`Effect::Changed`].
     shown: Shown,
     pub log: Option<LogWriter>,
     appended: WriteId,
     durable: WriteId,
     held: Vec<(WriteId, MemberId, PeerMessage)>,
     pub tasks: VecDeque<(GroupId, Task)>,
-    /// Rounds that wrote, and tasks done.
+    /// The number of rounds that wrote to the WAL.
     pub logs: u64,
     pub done: Vec<TaskKind>,
     pub dropped: Vec<u64>,
-    /// Groups that were handed over since this member was not fit to lead.
+    /// Groups whose leadership was transferred because this member was degraded.
     pub handovers: Vec<GroupId>,
 }
 
-/// What is wrong with a disk.
+/// A disk fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Sick {
-    /// Nothing that it is given comes back.
+    /// No I/O completes.
     Frozen,
-    /// Only the state stands still.
+    /// Only state I/O stalls.
     FrozenState,
     /// It syncs twice a second.
     Slow,
@@ -94,7 +94,7 @@ pub struct Net {
     queue: VecDeque<(MemberId, MemberId, Bytes)>,
     pub replies: BTreeMap<u64, Reply>,
     pub cut: BTreeSet<String>,
-    /// Every message comes twice.
+    /// Every message is delivered twice.
     pub duplicate: bool,
     /// The share of messages lost, in percent.
     pub lose: u32,
@@ -120,7 +120,7 @@ impl Net {
         }
     }
 
-    /// A group of one, and as many more voters.
+    /// Bootstraps a group and grows it to `size` voters.
     pub fn group_of(size: usize, configure: fn(&mut Config)) -> Self {
         let mut net = Self::new(1, configure);
         net.add("a");
@@ -188,7 +188,7 @@ impl Net {
         self.id(name)
     }
 
-    /// What a member's own clock shows.
+    /// A member's local time.
     fn clock(&self, name: &str) -> Duration {
         self.now + self.members[name].ahead
     }
@@ -246,7 +246,7 @@ impl Net {
         self.leader().unwrap()
     }
 
-    /// Asks and does not wait.
+    /// Sends a request without waiting for the reply.
     pub fn ask(&mut self, name: &str, request: Request) -> u64 {
         self.next += 1;
         let ticket = self.next;
@@ -261,7 +261,7 @@ impl Net {
         ticket
     }
 
-    /// Asks and waits for the answer.
+    /// Sends a request and waits for the reply.
     pub fn call(&mut self, name: &str, request: Request) -> Reply {
         let ticket = self.ask(name, request);
         self.until("an answer", |net| net.replies.contains_key(&ticket));
@@ -273,7 +273,7 @@ impl Net {
         self.call(name, Request::Write(Write { session, command }))
     }
 
-    /// A write that must be applied; what the machine answered.
+    /// Sends a write that must be applied, and returns the state machine's response.
     pub fn answer(&mut self, name: &str, session: Option<(u64, u64)>, command: &str) -> String {
         match self.write(name, session, command) {
             Reply::Outcome {
@@ -379,7 +379,7 @@ impl Net {
     pub fn until(&mut self, what: &str, mut done: impl FnMut(&Self) -> bool) {
         let limit = self.now + Duration::from_secs(120);
         while !done(self) {
-            assert!(self.now < limit, "waited in vain for {what}");
+            assert!(self.now < limit, "timed out waiting for {what}");
             self.advance();
         }
     }
@@ -451,7 +451,7 @@ impl Net {
         self.carry_out(name, effects);
         self.flush(name);
         let running = self.running(name);
-        assert_eq!(running.shown, Shown::of(&running.groups), "nobody is told");
+        assert_eq!(running.shown, Shown::of(&running.groups), "the status changed without Effect::Changed");
     }
 
     fn flush(&mut self, name: &str) {
@@ -534,12 +534,12 @@ impl Net {
         self.queue.push_back((to, from, bytes));
     }
 
-    /// A copy of everything under way, for [`Net::deliver_late`].
+    /// A copy of all messages in flight, for [`Net::deliver_late`].
     pub fn copies(&self) -> Vec<(MemberId, MemberId, Bytes)> {
         self.queue.iter().cloned().collect()
     }
 
-    /// Copies come that the network has kept back.
+    /// Delivers delayed duplicates.
     pub fn deliver_late(&mut self, copies: Vec<(MemberId, MemberId, Bytes)>) {
         for (to, from, bytes) in copies {
             self.deliver(to, from, bytes);
@@ -581,7 +581,7 @@ impl Member {
     }
 }
 
-/// Everything a group has in a store.
+/// All pairs in a store.
 pub fn dump(store: &impl StateStore) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut pairs = BTreeMap::new();
     store

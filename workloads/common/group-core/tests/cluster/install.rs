@@ -1,4 +1,4 @@
-//! A crash at every point of a snapshot's installation.
+//! Crashes at every point of a snapshot installation.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,7 @@ use quorate_wire::MemberState;
 
 use crate::harness::*;
 
-/// A store whose power fails after so many writes and flushes.
+/// A store that loses power after `left` writes and flushes.
 struct Failing {
     store: MapStore,
     left: u32,
@@ -105,7 +105,7 @@ fn config() -> Config {
     }
 }
 
-/// The operator wipes the disk of a member that is damaged.
+/// An I/O error must not count as damage, because the operator wipes a damaged member's disk.
 #[test]
 fn a_disk_that_refuses_is_no_damage() {
     let disk: Disk = Arc::new(MemFs::default());
@@ -155,7 +155,7 @@ fn crash_at(net: &mut Net, point: u32) -> Crash {
         &context,
     );
     if matches!(result, TaskResult::Installed { .. }) {
-        assert!(point >= 5, "mark, wipe, pieces, place, flush");
+        assert!(point >= 5, "marker, wipe, pairs, metadata, flush");
         return Crash::NotReached;
     }
     disk.crash(&mut net.rng);
@@ -182,7 +182,7 @@ fn crash_at(net: &mut Net, point: u32) -> Crash {
     Crash::New
 }
 
-/// A member with one applied entry of its own and a whole part file of `a`'s snapshot.
+/// A member with one applied entry and a complete part file of `a`'s snapshot.
 fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
     let (disk, store) = (MemFs::default(), MapStore::default());
     let seam: Disk = Arc::new(disk.clone());
@@ -245,7 +245,7 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
         len: file.size as usize,
     };
     let TaskResult::ChunkRead { data, .. } = run(read, &source) else {
-        panic!("no piece")
+        panic!("no chunk")
     };
     let written = run(
         Task::WritePart {
@@ -259,7 +259,7 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
     (disk, store, file)
 }
 
-/// A person may still want what was there before.
+/// The remaining state is preserved for manual recovery.
 #[test]
 fn an_installation_that_cannot_be_finished_leaves_the_state_as_it_finds_it() {
     let mut net = Net::group_of(1, |_| {});

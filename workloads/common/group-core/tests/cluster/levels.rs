@@ -1,4 +1,5 @@
-//! Members of several builds: nothing comes into the log that one of them cannot apply, and until then each may go back.
+//! Feature levels in a mixed-version group. No entry is logged that a member cannot apply, and a downgrade is possible
+//! until the level is raised.
 
 use std::sync::Arc;
 
@@ -8,14 +9,14 @@ use quorate_store::Disk;
 
 use crate::harness::*;
 
-/// The builds.
+/// The configuration of the old build; `new` is that of the next.
 fn old(_: &mut Config) {}
 
 fn new(config: &mut Config) {
     config.feature_level = 2;
 }
 
-/// A command that builds of this level know.
+/// A write that requires feature level `level`.
 fn new_write(level: u32) -> Request {
     let command = Bytes::from_static(b"add x 1");
     let write = Write {
@@ -25,11 +26,11 @@ fn new_write(level: u32) -> Request {
     Request::NewWrite { level, write }
 }
 
-/// Another build takes the place of this member's.
+/// Restarts the member with another build.
 fn install(net: &mut Net, name: &str, build: fn(&mut Config)) {
     net.configure = build;
     net.restart(name);
-    net.until("a leader, and the member as far as it", |net| {
+    net.until("a leader, and the member to catch up", |net| {
         let leader = net.leader();
         leader.is_some_and(|leader| net.applied(name) >= net.applied(&leader))
     });
@@ -64,7 +65,7 @@ fn a_leader_of_a_new_build_takes_nothing_that_others_cannot_apply() {
     assert!(is_refused(&net.call("b", new_write(2))));
     assert_eq!(net.answer("a", None, "add x 1"), "1");
 
-    // It may go back as long as nothing new was used, and come again.
+    // A member can be downgraded and upgraded again until the level is raised.
     install(&mut net, "b", old);
     assert_eq!(net.answer("b", None, "add x 1"), "2");
     for name in ["b", "c"] {
@@ -92,7 +93,7 @@ fn a_leader_of_a_new_build_takes_nothing_that_others_cannot_apply() {
             .all(|name| status(name).is_some_and(|status| status.level == 2))
     });
 
-    // From then on an earlier build says why it does not start, and leaves the disk as it is.
+    // Now an older build refuses to start, says why, and leaves the disk unchanged.
     assert_eq!(net.call("c", Request::Snapshot), Reply::Done);
     net.crash("c");
     let member = &net.members["c"];

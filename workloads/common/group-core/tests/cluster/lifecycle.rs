@@ -1,4 +1,4 @@
-//! Starting, restarting, damage.
+//! Bootstrap, restart, corruption and quarantine.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -189,7 +189,7 @@ fn damaged_data_makes_way_when_it_is_asked_to() {
         Reply::Refused(Refused::SetAside(why)) => why,
         reply => panic!("{reply:?}"),
     };
-    assert!(refused(net.call(b, ask(old))).contains("sound"));
+    assert!(refused(net.call(b, ask(old))).contains("not damaged"));
     net.crash(b);
     let log = Path::new("log");
     let segment = net.members[b].disk.list(log).unwrap()[0].clone();
@@ -203,7 +203,7 @@ fn damaged_data_makes_way_when_it_is_asked_to() {
     assert!(refused(net.call(b, ask(old))).contains("10 bytes are free"));
     assert!(net.state(b) == MemberState::Damaged && !net.groups(b).can_set_aside());
     let reason = net.groups(b).reason().unwrap();
-    assert!(reason.contains("cannot be set aside (10 bytes"), "{reason}");
+    assert!(reason.contains("cannot be quarantined (10 bytes"), "{reason}");
     disk.set_available(1 << 30);
     assert_eq!(net.call(b, ask(old)), Reply::Done);
     assert_eq!(net.state(b), MemberState::Removed);
@@ -236,7 +236,7 @@ fn whose_data_it_is_must_be_known_to_set_it_aside() {
 
 #[test]
 fn state_that_is_lost_or_a_log_that_is_lost_is_damage() {
-    // The state went back to nothing, but the log was cut already.
+    // The state is lost, but the log was already compacted.
     let mut net = Net::group_of(1, |config| {
         config.compact_after_entries = 10;
         config.keep_entries = 2;
@@ -299,7 +299,7 @@ fn the_loss_of_the_file_that_names_the_newest_segment_is_damage() {
     assert!(reason.contains(NEWEST), "{reason}");
 }
 
-/// The identity alone is left: it voted and acknowledged, and no longer knows what.
+/// With only its identity left, a member has forgotten its votes and acknowledgements.
 #[test]
 fn an_identity_that_has_lost_log_and_state_is_damaged_but_not_one_that_never_had_any() {
     let mut net = Net::group_of(3, |_| {});
@@ -346,7 +346,7 @@ fn a_state_store_that_fails_takes_the_member_out_of_service() {
     assert_eq!(net.state("a"), MemberState::Damaged);
 }
 
-/// Nobody else can lead, so nothing is waited for; with a second voter, in a joint configuration too, it must ask.
+/// A single voter need not wait for an election timeout. With a second voter it needs that vote.
 #[test]
 fn a_single_voter_leads_as_soon_as_it_has_started() {
     let soon = Duration::from_millis(50);

@@ -1,4 +1,4 @@
-//! Whole members (groups, log, tasks) over simulated disks.
+//! Tests of whole members (groups, WAL and tasks) on simulated disks.
 #![allow(clippy::unwrap_used)]
 
 mod chaos;

@@ -1,4 +1,4 @@
-//! Members come and go.
+//! Membership changes and leadership transfer.
 
 use std::time::Duration;
 
@@ -55,7 +55,7 @@ fn a_removed_member_stands_aside_and_comes_back_as_another() {
     net.answer(removed, None, "add x 5");
     let old = net.id(removed);
     net.remove(old);
-    net.until("the member to stand aside", |net| {
+    net.until("the member to learn of its removal", |net| {
         net.state(removed) == MemberState::Removed
     });
     assert!(matches!(
@@ -92,7 +92,7 @@ fn a_member_removed_while_it_was_away_is_told() {
     net.remove(old);
     net.run_for(Duration::from_secs(2));
     net.start(away);
-    net.until("the member to be told", |net| {
+    net.until("the member to learn of its removal", |net| {
         net.state(away) == MemberState::Removed
     });
     net.run_for(Duration::from_millis(50));
@@ -105,7 +105,7 @@ fn a_leader_removes_itself() {
     let leader = net.wait_leader();
     net.answer(&leader, None, "add x 5");
     net.remove(net.id(&leader));
-    net.until("the leader to stand aside", |net| {
+    net.until("the leader to learn of its removal", |net| {
         net.state(&leader) == MemberState::Removed
     });
     let new = net.wait_leader();

@@ -1,4 +1,4 @@
-//! Writes, sessions, reads: what is answered when.
+//! Replies to writes, client sessions and reads.
 
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ fn a_session_s_retry_is_answered_as_the_first_time_by_any_leader() {
     );
 }
 
-/// Clocks differ by days, and jump by days while their member leads: a session lives its time all the same.
+/// Clocks differ by days and jump by days on the leader. A session still lives exactly for its lifetime.
 #[test]
 fn no_member_s_clock_ends_a_session_early_or_keeps_it() {
     const DAY: Duration = Duration::from_secs(86_400);
@@ -114,7 +114,7 @@ fn no_member_s_clock_ends_a_session_early_or_keeps_it() {
     );
 }
 
-/// Nobody else writes, so nothing in the log tells of the time: it goes on all the same, and no faster.
+/// Without other writes the log carries no time. The session clock must still advance, and not too fast.
 #[test]
 fn a_session_ends_in_its_time_though_leaders_change() {
     let mut net = Net::group_of(3, |_| {});
@@ -178,7 +178,7 @@ fn a_duplicated_forward_is_applied_and_answered_once() {
     assert_eq!(net.read(&follower, "x"), 20);
 }
 
-/// A leader has taken a forwarded write and sent it on; the network keeps a copy of the question back.
+/// Has the leader append a forwarded write, and returns a delayed duplicate of the forward.
 fn taken_once(net: &mut Net) -> (String, u64, Vec<(MemberId, MemberId, Bytes)>) {
     let (leader, follower) = (net.wait_leader(), follower(net));
     net.run_for(Duration::from_millis(200));
@@ -195,7 +195,7 @@ fn taken_once(net: &mut Net) -> (String, u64, Vec<(MemberId, MemberId, Bytes)>) 
     (leader, ticket, copies)
 }
 
-/// Refused means never applied, so a second copy must not be refused when the first may be in the log.
+/// A refusal means never applied, so a duplicate must not be refused when the first copy may be in the log.
 #[test]
 fn a_restarted_leader_does_not_refuse_what_its_earlier_life_may_have_taken() {
     let mut net = Net::group_of(3, |_| {});
@@ -306,7 +306,7 @@ fn what_was_sent_and_not_answered_is_unknown_and_what_was_not_sent_is_refused() 
     let sent = net.ask(&follower, write());
     net.run_for(Duration::from_secs(6));
     assert_eq!(net.replies[&sent], Reply::Unknown);
-    // The old leader has appended it alone; another's entry takes its place: certainly not applied.
+    // Only the old leader appended it, and another entry replaces it, so it is certainly not applied.
     let alone = net.ask(&leader, write());
     net.heal();
     let new = net.wait_leader();
@@ -385,7 +385,7 @@ fn below_the_reserve_writes_are_refused_here_and_when_forwarded_but_reads_go_on(
     let mut net = Net::group_of(3, |_| {});
     let (leader, follower) = (net.wait_leader(), follower(&mut net));
     net.answer(&leader, None, "add x 1");
-    // The leader last: while another has room it hands over.
+    // Fill the leader's disk last, or it would transfer leadership to a member with space.
     for name in ["a", "b", "c"].into_iter().filter(|name| *name != leader) {
         net.step(name, Input::ReadOnly(true));
     }

@@ -1,5 +1,4 @@
-//! What people and operators look at: they read it again only when [`Effect::Changed`](quorate_group_core::Effect::Changed) says
-//! so.
+//! The status fields that observers only reread after [`Effect::Changed`](quorate_group_core::Effect::Changed).
 
 use quorate_group_core::{Ailment, GroupId, Groups};
 use quorate_raft::{Index, MemberId, Role, Term};

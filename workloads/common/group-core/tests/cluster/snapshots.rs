@@ -1,4 +1,4 @@
-//! Snapshots to members that lag, and the log's compaction.
+//! Log compaction, and snapshots for lagging members.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn installs(net: &mut Net, name: &str) -> usize {
         .count()
 }
 
-/// A group of three whose `c` was away while the log was cut; the session opened before.
+/// A group of three in which `c` was down during compaction, and a session opened before that.
 fn lagging() -> (Net, u64) {
     let mut net = Net::group_of(3, small);
     if net.wait_leader() == "c" {

@@ -1,4 +1,4 @@
-//! The one outgoing connection to one peer, kept up for as long as the peer is needed.
+//! The outgoing connection to one peer, reconnected with backoff for as long as the peer is needed.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -22,12 +22,12 @@ use crate::events::{Event, Events};
 use crate::metrics::PeerMetrics;
 use crate::options::Options;
 
-/// The receiver's answers are small.
+/// The receiver only sends small handshake responses.
 const MAX_ANSWER_BYTES: usize = 64 << 10;
 const FIRST_RETRY: Duration = Duration::from_millis(20);
 const LAST_RETRY: Duration = Duration::from_secs(1);
 
-/// How long to wait before the next attempt: longer each time.
+/// Exponential reconnect backoff.
 struct Backoff {
     next: Duration,
 }
@@ -39,7 +39,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// With jitter: members that lost the same peer at the same moment must not come back together.
+    /// The next delay. It has jitter, so that members that lost the same peer do not reconnect in lockstep.
     fn pause(&mut self) -> Duration {
         let longest = self.next;
         self.next = (longest * 2).min(LAST_RETRY);
@@ -47,14 +47,14 @@ impl Backoff {
     }
 }
 
-/// Keeps the connection to one peer up and moves what waits in its outbox.
+/// Maintains the connection to one peer and sends the messages in its outbox.
 pub(crate) struct Courier {
     pub(crate) options: Arc<Options>,
     pub(crate) me: MemberId,
     pub(crate) peer: MemberId,
     pub(crate) contact: watch::Receiver<Contact>,
     pub(crate) outbox: Arc<Outbox>,
-    /// The peer is there: do not wait out the time before the next attempt.
+    /// Signalled when the peer is known to be up, to skip the backoff.
     pub(crate) nudge: Arc<Notify>,
     pub(crate) events: Events,
     pub(crate) metrics: PeerMetrics,
@@ -67,7 +67,7 @@ enum Parting {
     Dial(#[from] DialError),
     #[error("HTTP/2: {0}")]
     Http(#[from] hyper::Error),
-    #[error("{address} is no address of an HTTP server: {source}")]
+    #[error("{address} is not a valid HTTP address: {source}")]
     Origin {
         address: String,
         source: http::Error,
@@ -77,7 +77,7 @@ enum Parting {
     #[error("refused: {}", .0.detail)]
     Refused(proto::Refusal),
     #[error(
-        "the member there is {0}, of cluster {1}: the address leads to another member than it did"
+        "the address now belongs to member {0} of cluster {1}"
     )]
     Stranger(MemberId, String),
     #[error("it did not answer within {0:?}")]
@@ -117,7 +117,7 @@ impl Courier {
         }
     }
 
-    /// What waits is stale when there is a connection again.
+    /// Drops the queued messages, which would be stale after a reconnect.
     fn give_back(&self) {
         let contact = self.contact.borrow().clone();
         for unsent in self.outbox.close() {
@@ -126,7 +126,7 @@ impl Courier {
         }
     }
 
-    /// One connection, from the first byte to the last; it only ever ends for a reason.
+    /// Runs one connection until it fails.
     async fn session(
         &mut self,
         number: u64,
@@ -181,7 +181,7 @@ impl Courier {
         <S::ResponseBody as hyper::body::Body>::Error:
             Into<Box<dyn std::error::Error + Send + Sync>> + Send,
     {
-        // The receiver looks at a hello at once; only a stopped one needs longer than this.
+        // The receiver handles a hello at once, so only a paused process takes longer than this.
         let patience = self.options.silence() * 2;
         let (start, started) = oneshot::channel();
         let frames = Frames {
@@ -222,7 +222,7 @@ impl Courier {
         }
     }
 
-    /// Both sides refuse a stranger: a receiver of an older version might not look.
+    /// Verifies the receiver's identity. Both sides check, because an older receiver might not.
     fn check(&self, answer: Option<FromReceiver>) -> Result<(), Parting> {
         match answer.and_then(|answer| answer.kind) {
             Some(from_receiver::Kind::Welcome(welcome))
@@ -235,11 +235,11 @@ impl Courier {
                 welcome.cluster,
             )),
             Some(from_receiver::Kind::Refusal(refusal)) => Err(Parting::Refused(refusal)),
-            None => Err(Parting::Call("it answered nothing".into())),
+            None => Err(Parting::Call("the peer sent no handshake response".into())),
         }
     }
 
-    /// A removed member is not let in any more, so nobody else could tell its groups.
+    /// Passes a `Removed` refusal on to the groups. Peers refuse a removed member, so it cannot learn this any other way.
     fn stand_aside(&self, refusal: &proto::Refusal) {
         if refusal.reason() != Reason::Removed {
             return;
@@ -257,7 +257,7 @@ impl Courier {
         }
     }
 
-    /// Said once per change: a peer that stays away for a day is one line, not a hundred thousand.
+    /// Logs a warning only when the reason changes, so that a long outage does not flood the log.
     fn tell(&self, parting: &Parting, told: &mut String) {
         let text = parting.to_string();
         let contact = self.contact.borrow();
@@ -274,7 +274,7 @@ fn call(status: Status) -> Parting {
     Parting::Call(status.message().to_owned())
 }
 
-/// Waits for the end of the call; the receiver says nothing more before.
+/// Waits for the call to end. The receiver sends nothing after the welcome.
 async fn ended(answers: &mut Streaming<FromReceiver>) -> Parting {
     match answers.message().await {
         Ok(_) => Parting::Lost("the peer ended the call".into()),
@@ -282,7 +282,7 @@ async fn ended(answers: &mut Streaming<FromReceiver>) -> Parting {
     }
 }
 
-/// What the call sends: a hello, then frames as soon as the receiver has welcomed us.
+/// The request stream: a hello, then frames once the receiver has sent its welcome.
 struct Frames {
     opening: Opening,
     started: oneshot::Receiver<()>,

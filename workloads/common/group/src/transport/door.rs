@@ -1,4 +1,4 @@
-//! The incoming side of the transport: who may come in, and what they bring.
+//! The peer listener: accepts connections, checks each sender's identity and passes its messages to the driver.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,10 +31,10 @@ use crate::events::{Admission, Event, Events};
 use crate::metrics::Metrics;
 use crate::options::Options;
 
-/// Who connects says hello within this time, or leaves.
+/// A connection that sends no hello within this time is closed.
 const HELLO: Duration = Duration::from_secs(5);
 const MAX_NAME_BYTES: usize = 253;
-/// A listener that fails (out of file descriptors, say) is tried again after this.
+/// Delay after a failed accept, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// The messages of a frame, and who sent it.
@@ -45,7 +45,7 @@ pub(crate) struct Delivery {
     pub(crate) messages: Vec<(PeerMessage, Option<TraceContext>)>,
 }
 
-/// Lets peers in.
+/// Accepts and admits peer connections.
 pub(crate) struct Door {
     pub(crate) options: Arc<Options>,
     pub(crate) me: MemberId,
@@ -56,14 +56,14 @@ pub(crate) struct Door {
     pub(crate) calls: Mutex<BTreeMap<MemberId, Call>>,
 }
 
-/// A call that goes on.
+/// An active `Deliver` call.
 pub(crate) struct Call {
     number: u64,
     end: CancellationToken,
 }
 
 impl Door {
-    /// Takes connections until `stop`.
+    /// Accepts connections until `stop` is cancelled.
     pub(crate) async fn serve(self: Arc<Self>, listener: TcpListener, stop: CancellationToken) {
         let places = Arc::new(Semaphore::new(self.options.transport.incoming_connections));
         let mut connections = JoinSet::new();
@@ -81,7 +81,7 @@ impl Door {
                     tracing::warn!(%from, limit = self.options.transport.incoming_connections, "too many peer connections: one was closed");
                 }
                 (Err(error), _) => {
-                    tracing::warn!(%error, "the peer listener cannot take a connection");
+                    tracing::warn!(%error, "the peer listener cannot accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -140,7 +140,7 @@ impl Door {
         .map_err(io::Error::other)
     }
 
-    /// Whether the sender of this hello may come in.
+    /// Checks a hello's protocol version, cluster and identities.
     async fn admit(&self, hello: &proto::Hello) -> Result<(), proto::Refusal> {
         let sender = MemberId(hello.sender);
         if hello.protocol != proto::PROTOCOL {
@@ -201,7 +201,7 @@ impl Door {
             }
             Ok(Admission::Removed(groups)) => {
                 let detail =
-                    format!("{sender} was removed from the group: its data is to be set aside");
+                    format!("{sender} was removed from the group: its data must be quarantined");
                 Err(proto::Refusal {
                     groups,
                     ..refuse(Reason::Removed, detail)
@@ -211,7 +211,7 @@ impl Door {
         }
     }
 
-    /// Registers the sender's call; an earlier one ends: its connection is a remnant.
+    /// Registers the sender's call and cancels its previous one, whose connection is stale.
     fn register(&self, from: MemberId) -> Result<(u64, CancellationToken), proto::Refusal> {
         let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
         if calls.len() >= self.options.transport.incoming_connections && !calls.contains_key(&from)
@@ -244,7 +244,7 @@ impl Door {
         self.metrics.incoming.set(calls.len() as i64);
     }
 
-    /// Takes frames until the call ends. When the driver does not keep up, HTTP/2's window stops the sender.
+    /// Receives frames until the call ends. If the driver falls behind, HTTP/2 flow control stops the sender.
     async fn receive(
         &self,
         from: MemberId,
@@ -357,9 +357,9 @@ impl Peer for Reception {
                 };
                 let name = contact.name.clone();
                 tokio::select! {
-                    () = end.cancelled() => tracing::debug!(%from, name, "a newer connection took this one's place"),
+                    () = end.cancelled() => tracing::debug!(%from, name, "a newer connection replaced this one"),
                     received = door.receive(from, contact, stream) => if let Err(status) = received {
-                        tracing::info!(%from, name, "a peer's messages ended: {}", status.message());
+                        tracing::info!(%from, name, "a peer's message stream failed: {}", status.message());
                         let _ = answer.try_send(Err(status));
                     },
                 }

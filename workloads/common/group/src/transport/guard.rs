@@ -1,5 +1,5 @@
-//! What a call brings before its sender has said who it is: a hello, and nothing larger. The announced length is
-//! judged too, since the decoder sets aside room for all of it.
+//! Limits a request body to the size of a hello until the sender is admitted. The announced message length is checked
+//! too, because the decoder allocates that much up front.
 
 use std::error::Error;
 use std::pin::Pin;
@@ -10,12 +10,12 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 
-/// A hello is two names, an address and some numbers: less than a KiB. The rest is for later versions.
+/// A hello is under 1 KiB. The rest is headroom for later versions.
 const MAX_HELLO_BYTES: usize = 4 << 10;
-/// What gRPC puts before a message: a flag and the length.
+/// The gRPC message prefix: a flag and the length.
 const PREFIX_BYTES: usize = 5;
 
-/// The body of a call, guarded until its sender was let in.
+/// A request body that is size-limited until its sender is admitted.
 pub(super) struct Guarded<B> {
     body: B,
     greeted: Arc<AtomicBool>,
@@ -38,7 +38,7 @@ impl<B> Guarded<B> {
         rest.zip(data).for_each(|(place, byte)| *place = *byte);
         self.read = self.read.saturating_add(data.len());
         let [_, length @ ..] = self.prefix;
-        // Until the prefix is whole the places that are missing count as 0.
+        // Until the prefix is complete, its missing bytes count as 0.
         let announced = u32::from_be_bytes(length) as usize;
         if self.read.max(announced) > MAX_HELLO_BYTES + PREFIX_BYTES {
             return Err(format!("a hello has at most {MAX_HELLO_BYTES} bytes"));
@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    /// A body of these pieces.
+    /// A body that yields the given chunks.
     struct Pieces(VecDeque<Vec<u8>>);
 
     impl Body for Pieces {

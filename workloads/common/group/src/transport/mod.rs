@@ -1,5 +1,5 @@
-//! How messages get from member to member: one gRPC call per ordered pair of members, over a connection of its own,
-//! for all groups. `proto/peer.proto` is its contract.
+//! The peer transport: one gRPC stream per ordered pair of members, on its own connection, shared by all groups.
+//! `proto/peer.proto` defines the protocol.
 
 pub(crate) mod courier;
 pub(crate) mod door;

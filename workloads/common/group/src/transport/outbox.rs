@@ -1,5 +1,5 @@
-//! What waits to be sent to one peer: bounded in messages and bytes, taken out in frames. The driver never waits
-//! for a slow peer: what does not fit is dropped, which raft copes with.
+//! The send queue of one peer, bounded in messages and bytes and drained in frames. The driver never waits for a slow
+//! peer: messages that do not fit are dropped, which Raft tolerates.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -30,9 +30,9 @@ pub(crate) struct Outbox {
 struct State {
     queue: VecDeque<(usize, Outgoing)>,
     bytes: usize,
-    /// Closed between a lost connection and the next attempt: what would wait so long is stale when it leaves.
+    /// False between a lost connection and the next attempt, because messages queued that long would be stale.
     open: bool,
-    /// The number of the latest connection; remnants of an earlier one must not take messages from it.
+    /// The current connection's number. The stream of an earlier connection must not take messages.
     connection: u64,
     waker: Option<Waker>,
 }
@@ -48,7 +48,7 @@ impl Outbox {
         }
     }
 
-    /// Takes a message, or gives it back: it will not be sent.
+    /// Queues a message, or returns it if it will not be sent.
     pub(crate) fn push(&self, message: Outgoing) -> Result<(), Box<Outgoing>> {
         let size = approximate_size(&message.message);
         let mut state = self.state();
@@ -67,14 +67,14 @@ impl Outbox {
         Ok(())
     }
 
-    /// Takes messages again, for a new connection; answers its number.
+    /// Reopens the queue for a new connection and returns the connection's number.
     pub(crate) fn open(&self) -> u64 {
         let mut state = self.state();
         state.open = true;
         state.connection
     }
 
-    /// Takes nothing more, and gives back what waits: it will not be sent.
+    /// Closes the queue and returns the unsent messages.
     pub(crate) fn close(&self) -> impl ExactSizeIterator<Item = Outgoing> + use<> {
         let mut state = self.state();
         let next = State {
@@ -89,8 +89,8 @@ impl Outbox {
         old.queue.into_iter().map(|(_, message)| message)
     }
 
-    /// Moves messages for one frame to `frame`, in order: at least one, and no more bytes than a frame's share.
-    /// False when the connection of this number has ended.
+    /// Moves one frame's messages to `frame`, in order: at least one, and otherwise within the frame limits. Returns false
+    /// if `connection` has ended.
     pub(crate) fn poll_take(
         &self,
         connection: u64,
@@ -123,7 +123,7 @@ impl Outbox {
     }
 }
 
-/// What a message takes on the wire, near enough for a bound: the payload, and something for the rest.
+/// Estimates a message's encoded size as its payload plus a fixed overhead.
 pub(crate) fn approximate_size(message: &PeerMessage) -> usize {
     const REST: usize = 96;
     let payload = match &message.body {
@@ -165,8 +165,8 @@ fn contacts_size(
         .sum()
 }
 
-/// A command that never left is refused in the name of the member that it was meant for: its client is told that it
-/// was not applied, not that nobody knows.
+/// Refuses an unsent forwarded command on behalf of its target, so that the client gets a definite refusal instead of
+/// an unknown outcome.
 pub(crate) fn give_back(to: MemberId, contact: &Contact, unsent: Outgoing, events: &Events) {
     let PeerMessage { group, body, .. } = unsent.message;
     let PeerBody::Forward { id, .. } = body else {
@@ -301,7 +301,7 @@ mod tests {
         assert_eq!(
             outbox.poll_take(first, &cx, &mut frame),
             Poll::Ready(false),
-            "a remnant takes nothing"
+            "a stale connection gets no messages"
         );
         assert_eq!(outbox.poll_take(second, &cx, &mut frame), Poll::Ready(true));
     }

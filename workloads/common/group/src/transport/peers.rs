@@ -1,4 +1,4 @@
-//! The outgoing side of the transport: one courier per peer, made when there is first something to send.
+//! The outgoing side of the transport: one [`PeerSender`] per peer, started on the first message.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use crate::events::{Event, Events};
 use crate::metrics::{Metrics, PeerMetrics};
 use crate::options::Options;
 
-/// A peer outside of every configuration (a new member's leader, a removed one) keeps its connection this long.
+/// Idle timeout for a peer that is in no configuration, such as a joining member's leader or a removed member.
 const UNUSED: Duration = Duration::from_secs(60);
 
-/// All peers that were ever sent to, as long as they are wanted.
+/// The outgoing connections to all peers in use.
 pub(crate) struct Peers {
     options: Arc<Options>,
     me: MemberId,
@@ -36,7 +36,7 @@ struct Peer {
     courier: tokio::task::AbortHandle,
     metrics: PeerMetrics,
     used: Instant,
-    /// When the groups were last told that messages are dropped.
+    /// When dropped messages were last reported to the groups.
     told: Option<Instant>,
 }
 
@@ -57,7 +57,7 @@ impl Peers {
         }
     }
 
-    /// Hands a message to the peer's courier, or drops it and tells the groups. Never waits.
+    /// Queues a message for the peer, or drops it and notifies the groups. Never blocks.
     pub(crate) fn send(&mut self, to: MemberId, contact: Contact, message: Outgoing) {
         if !self.known.contains_key(&to) {
             let peer = self.employ(to, contact.clone());
@@ -74,7 +74,7 @@ impl Peers {
         if let Err(unsent) = peer.outbox.push(message) {
             peer.metrics.dropped.inc();
             give_back(to, &peer.contact, *unsent, &self.events);
-            // Not for each message: a group may answer by sending, and the two would never end.
+            // Rate-limited, because a group may react by sending again, which would loop forever.
             if peer
                 .told
                 .is_none_or(|told| told.elapsed() >= self.options.core.heartbeat_interval)
@@ -85,14 +85,14 @@ impl Peers {
         }
     }
 
-    /// The peer has just called us: whoever waits for the next attempt to reach it may try now.
+    /// Skips the reconnect backoff for a peer that has just connected to this member.
     pub(crate) fn nudge(&self, id: MemberId) {
         if let Some(peer) = self.known.get(&id) {
             peer.nudge.notify_one();
         }
     }
 
-    /// Ends the connections to all whom nobody wants any more.
+    /// Closes idle connections to peers that are not `wanted`.
     pub(crate) fn retain(&mut self, wanted: impl Fn(MemberId) -> bool) {
         self.known.retain(|id, peer| {
             let keep = wanted(*id) || peer.used.elapsed() < UNUSED;

@@ -1,4 +1,4 @@
-//! What `build.rs` makes of `proto/peer.proto`.
+//! Code that `build.rs` generates from `proto/peer.proto`.
 
 #![allow(missing_docs, clippy::all)]
 

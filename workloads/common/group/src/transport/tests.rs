@@ -1,4 +1,4 @@
-//! Couriers and doors over loopback, without groups behind them.
+//! Tests peer senders and listeners over loopback, without groups.
 
 mod certificates;
 
@@ -32,7 +32,7 @@ use crate::events::{Admission, Event, Events};
 use crate::metrics::Metrics;
 use crate::options::{Options, TransportLimits};
 
-/// Long enough for a machine that does eight other things.
+/// Long enough for a heavily loaded machine.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// One member's transport.
@@ -48,7 +48,7 @@ struct End {
     _tasks: tokio::task::JoinSet<()>,
 }
 
-/// What is different in a test.
+/// Per-test settings of an endpoint.
 #[derive(Clone)]
 struct Setup {
     cluster: &'static str,
@@ -200,7 +200,7 @@ impl End {
             .await;
     }
 
-    /// Nothing comes in for a while, although there were attempts.
+    /// Asserts that nothing is delivered for 300 ms.
     async fn nothing_came(&mut self) {
         let quiet = timeout(Duration::from_millis(300), self.deliveries.recv()).await;
         assert!(quiet.is_err(), "{quiet:?}");
@@ -289,7 +289,7 @@ async fn a_receiver_takes_no_larger_frame_whatever_the_sender_thinks() {
 
 #[tokio::test]
 async fn a_hello_that_is_too_large_is_not_read() {
-    // Both are of this cluster: nothing but the size is against it.
+    // Both belong to the same cluster, so only the size is wrong.
     let wordy = Setup {
         cluster: "x".repeat(8 << 10).leak(),
         ..Setup::default()
@@ -358,12 +358,12 @@ async fn a_command_that_never_left_is_refused_and_not_unknown() {
         body,
         fitness: None,
     };
-    // The first waits for a connection that is not made; the second may find the box closed.
+    // The first message waits for a connection that fails. The second may find the outbox closed.
     a.send_as(MemberId(2), contact.clone(), "x", None);
     let first = a.input(|_| true).await;
     assert!(
         matches!(&first, Input::Peer { from: MemberId(2), message, .. } if *message == refusal),
-        "the refusal comes before the news that makes the rest unknown: {first:?}"
+        "the refusal must precede the Unreachable input: {first:?}"
     );
     a.unreachable(MemberId(2)).await;
     a.send_as(MemberId(2), contact, "x", None);
@@ -371,7 +371,7 @@ async fn a_command_that_never_left_is_refused_and_not_unknown() {
         .await;
 }
 
-/// A receiver that welcomes everybody, as one with a fault might.
+/// A faulty receiver that admits every sender.
 struct Lenient {
     cluster: &'static str,
     receiver: u64,
@@ -466,7 +466,7 @@ async fn another_identity_at_a_known_address_is_refused() {
         End::open(1, Setup::default()).await,
         End::open(3, Setup::default()).await,
     );
-    // Member 2 was at this address; its disk is empty now and drew 3.
+    // Member 2 was at this address. Its disk was replaced, and the new identity is 3.
     a.send_as(MemberId(2), b.contact.clone(), "x", None);
     a.unreachable(MemberId(2)).await;
     b.nothing_came().await;

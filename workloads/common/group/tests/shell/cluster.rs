@@ -1,4 +1,4 @@
-//! Members that live in the test's process.
+//! A test cluster whose members all run in the test's process.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -22,11 +22,11 @@ use tokio::net::TcpListener;
 
 use crate::disk::{CountingFs, Gauges};
 
-/// Long enough for a machine that does eight other things.
+/// Long enough for a heavily loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const GROUP: GroupId = 1;
 
-/// `KEY=VALUE` puts; the answer is what the value was before.
+/// A test state machine: `KEY=VALUE` sets a key and returns its previous value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Map {
     /// Stands for an older version, which cannot decode commands that start with `new`.
@@ -69,7 +69,7 @@ pub struct Cluster {
 pub struct Member {
     pub at: SocketAddr,
     pub contact: Contact,
-    /// Whom its disk says that it belongs to.
+    /// The member name that its identity file records.
     pub owner: String,
     pub dir: PathBuf,
     pub store: MapStore,
@@ -87,7 +87,7 @@ pub struct Live {
 }
 
 impl Cluster {
-    /// So many members with empty disks, running.
+    /// Starts `size` members with empty disks.
     pub async fn start(size: usize, tune: fn(&mut Options)) -> Self {
         static NET: AtomicU8 = AtomicU8::new(1);
         let net = NET.fetch_add(1, Ordering::Relaxed);
@@ -112,7 +112,7 @@ impl Cluster {
         cluster
     }
 
-    /// A further member with an empty disk, running. Its name leads to its address by the hosts file.
+    /// Starts another member with an empty disk, and adds its name to the hosts file.
     async fn add(&mut self, name: String, ip: Ipv4Addr) {
         let listener = TcpListener::bind((ip, 0)).await.unwrap();
         let at = listener.local_addr().unwrap();
@@ -142,13 +142,13 @@ impl Cluster {
         self.dir.path().join("hosts")
     }
 
-    /// Starts a member on the disk that it has.
+    /// Starts a member on its existing disk.
     pub async fn revive(&mut self, ordinal: usize) {
         let (cluster, tune, hosts) = (self.name.clone(), self.tune, self.hosts());
         self.members[ordinal].start(cluster, tune, hosts).await;
     }
 
-    /// Stops a member without handing anything over.
+    /// Stops a member without waiting for a leadership transfer.
     pub async fn stop(&mut self, ordinal: usize) {
         let mut live = self.members[ordinal].live.take().unwrap();
         live.handle.shutdown(Duration::ZERO).await;
@@ -202,7 +202,7 @@ impl Cluster {
         .await;
     }
 
-    /// Asks for a change until the leader takes it.
+    /// Retries a membership change until it succeeds.
     pub async fn change(&self, group: GroupId, leader: usize, change: Change) {
         let handle = self.handle(leader);
         let until = Instant::now() + PATIENCE;
@@ -235,7 +235,7 @@ impl Cluster {
         self.status(ordinal).group(group).cloned()
     }
 
-    /// The ordinal of the member that leads and that all living ones follow.
+    /// Waits for a leader that all running members follow, and returns its ordinal.
     pub async fn leader(&self, group: GroupId) -> usize {
         eventually("a leader that all follow", || {
             let leaders: Vec<_> = self
@@ -294,7 +294,7 @@ impl Member {
 }
 
 impl Live {
-    /// A counter or gauge, all labels together.
+    /// The value of a metric, summed over all labels.
     pub fn metric(&self, name: &str) -> f64 {
         let families = self.registry.gather();
         let family = families
@@ -354,7 +354,7 @@ impl Live {
     }
 }
 
-/// Asks again and again until there is an answer.
+/// Polls until the closure returns a value.
 pub async fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
     let until = Instant::now() + PATIENCE;
     loop {

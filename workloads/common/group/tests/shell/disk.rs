@@ -1,4 +1,4 @@
-//! A disk that counts the fsyncs of the log, and can be told to fail or to be full.
+//! A file system that counts WAL fsyncs and can simulate failed syncs, stalled syncs and a full disk.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! A leader whose disk has stopped to answer: it still hears and is heard, and must not wait for its disk to say so.
+//! A leader with a stalled disk still sends heartbeats. It must transfer leadership without waiting for the disk.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -24,7 +24,7 @@ async fn a_leader_whose_fsync_does_not_return_hands_over_and_is_not_ready() {
     })
     .await;
     well.put(GROUP, "k", "2").await;
-    eventually("it says so", || {
+    eventually("it reports the stall", || {
         let status = cluster.status(leader);
         (status.ailment == Some(Ailment::Still) && status.left_behind && !status.ready)
             .then_some(())
@@ -32,7 +32,7 @@ async fn a_leader_whose_fsync_does_not_return_hands_over_and_is_not_ready() {
     .await;
     assert!(sick.metric("handovers_total") >= 1.0);
     sick.gauges.hold_syncs.store(false, Ordering::Relaxed);
-    eventually("it is well again", || {
+    eventually("it is ready again", || {
         cluster.status(leader).ready.then_some(())
     })
     .await;

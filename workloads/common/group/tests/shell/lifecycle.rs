@@ -1,4 +1,4 @@
-//! One group of three members: formed, written to, stopped in part, started again.
+//! Forming, writing to, stopping and restarting a group.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -87,7 +87,7 @@ async fn a_leader_that_leaves_hands_over_first() {
     leaving.running.wait().await.unwrap();
     assert!(
         begun.elapsed() < Duration::from_secs(9),
-        "it left before its patience was over"
+        "it must stop before the shutdown timeout"
     );
     assert!(matches!(
         leaving.try_put(GROUP, "late", "1").await,
@@ -97,7 +97,7 @@ async fn a_leader_that_leaves_hands_over_first() {
     assert_eq!(
         cluster.group(other, GROUP).unwrap().term,
         term + 1,
-        "one election, by the leader's word"
+        "one election, started by the transfer"
     );
 }
 

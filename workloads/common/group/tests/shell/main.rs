@@ -1,4 +1,4 @@
-//! The shell of the groups, several members in one process: real sockets on 127.0.0.0/8, real files.
+//! Tests of the multi-Raft runtime, with several members in one process, real sockets on 127.0.0.0/8 and real files.
 #![allow(clippy::unwrap_used)]
 
 mod cluster;

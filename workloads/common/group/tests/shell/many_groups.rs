@@ -28,7 +28,7 @@ async fn two_hundred_groups_share_connections_and_fsyncs() {
     })
     .await;
     println!("{GROUPS} groups of three formed in {:?}", begun.elapsed());
-    // A third of the groups each, so that everybody has something to say to everybody.
+    // Each member leads a third of the groups, so that every pair exchanges messages.
     each_group(&cluster, |cluster, group| async move {
         let to = cluster.live(home(group)).id;
         let until = Instant::now() + PATIENCE;
@@ -109,7 +109,7 @@ async fn two_hundred_groups_share_connections_and_fsyncs() {
     .await;
 }
 
-/// The member that is to lead a group.
+/// The member that should lead a group.
 fn home(group: u64) -> usize {
     (group % 3) as usize
 }

@@ -14,7 +14,7 @@ async fn a_removed_member_stands_aside_and_begins_anew() {
     let leader = cluster.leader(GROUP).await;
     let (gone, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let old = cluster.live(gone).id;
-    // It is away while it is removed: it can only learn of it from whom it calls.
+    // It is down during its removal, so it can only learn of it from the peers that it connects to.
     cluster.stop(gone).await;
     cluster
         .change(
@@ -34,7 +34,7 @@ async fn a_removed_member_stands_aside_and_begins_anew() {
     .await;
     cluster.live(other).put(GROUP, "without it", "1").await;
 
-    // The mark is on its disk before it is stopped: the next start draws a new identity.
+    // Wait for the removal marker, so that the next start generates a new identity.
     eventually("its removal is on its disk", || {
         std::fs::read_dir(&cluster.members[gone].dir)
             .unwrap()
@@ -80,12 +80,12 @@ async fn an_old_identity_with_an_empty_disk_takes_no_part() {
     let new = cluster.live(lost).id;
     assert_ne!(new, old);
     cluster.live(leader).put(GROUP, "k", "1").await;
-    // Several heartbeats long the leader knocks for the old identity.
+    // For several heartbeats, the leader tries to reach the old identity.
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(
         cluster.status(lost).state,
         MemberState::Empty,
-        "nothing was let in that was meant for {old}"
+        "messages for {old} must be refused"
     );
     assert_eq!(
         cluster.live(lost).metric("peer_messages_received_total"),
@@ -117,7 +117,7 @@ async fn an_old_identity_with_an_empty_disk_takes_no_part() {
     );
 }
 
-/// As the copy of a disk from before identities had names: only the others can tell.
+/// Simulates a copied disk whose identity file has no name, which only the peers can detect.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_identity_under_another_name_is_refused_by_its_peers() {
     let mut cluster = Cluster::start(3, |_| {}).await;

@@ -30,8 +30,8 @@ impl<'a> MakeWriter<'a> for Lines {
     }
 }
 
-// The subscriber is the process's: one that is only a thread's may find that another test's thread, which has none,
-// came first to a span and had it noted as never recorded. What other tests write into it does no harm here.
+// Use a global subscriber. With a thread-local one, another test's thread could reach a span first and cache it as
+// disabled. Output from other tests does no harm here.
 #[tokio::test]
 async fn the_commit_on_the_leader_belongs_to_the_client_s_trace() {
     let lines = Lines::default();

@@ -31,7 +31,7 @@ fn issue(dir: &Path, issuer: &Authority, name: &str) {
     std::fs::write(dir.join("ca.crt"), issuer.pem()).unwrap();
 }
 
-/// An end with certificates for its address.
+/// An endpoint with certificates for its address.
 async fn secured(id: u64, issuer: &Authority, name: &str) -> (End, TempDir, Arc<Tls>) {
     let dir = tempfile::tempdir().unwrap();
     issue(dir.path(), issuer, name);
