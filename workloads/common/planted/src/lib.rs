@@ -1,11 +1,11 @@
-//! Known bugs, planted on purpose: what a simulator can find is shown by putting them back. They are compiled out unless
-//! the crate that has them is built with its feature `planted-bugs`, which nothing that ships turns on.
+//! Planted bugs: known bugs that can be switched on to prove that a simulator finds them. They are compiled out unless
+//! the crate is built with its `planted-bugs` feature, which no release enables.
 
-/// Declares the bugs of a crate, in its module `planted`; its other modules ask there for [`planted!`].
+/// Declares a crate's bugs. Invoke it in the crate's `planted` module, from which other modules import [`planted!`].
 #[macro_export]
 macro_rules! bugs {
     ($($(#[$about:meta])* $bug:ident,)+) => {
-        /// A bug of this crate.
+        /// A bug that can be planted in this crate.
         #[cfg(feature = "planted-bugs")]
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Bug {
@@ -14,7 +14,7 @@ macro_rules! bugs {
 
         #[cfg(feature = "planted-bugs")]
         impl Bug {
-            /// All of them.
+            /// Every bug of this crate.
             pub const ALL: [Bug; [$(stringify!($bug)),+].len()] = [$(Bug::$bug),+];
         }
 
@@ -23,7 +23,7 @@ macro_rules! bugs {
             static PLANTED: std::cell::Cell<Option<Bug>> = const { std::cell::Cell::new(None) };
         }
 
-        /// Plants a bug in all of this crate that runs on this thread, or heals it.
+        /// Enables a bug of this crate on the current thread; `None` disables it.
         #[cfg(feature = "planted-bugs")]
         pub fn plant(bug: Option<Bug>) {
             PLANTED.set(bug);
@@ -38,11 +38,11 @@ macro_rules! bugs {
     };
 }
 
-/// Whether the bug of this name is in place: the constant `false` without the feature.
+/// Whether the named bug is enabled. Without the feature this is the constant `false`.
 #[macro_export]
 #[expect(
     clippy::crate_in_macro_def,
-    reason = "the bugs are those of the crate that asks"
+    reason = "refers to the bugs of the calling crate"
 )]
 macro_rules! planted {
     ($bug:ident) => {{

@@ -1,44 +1,40 @@
-//! What a group's core is told once: its identity, its times, its limits.
+//! Configuration of one Raft node: its identity, timeouts and limits.
 
 use std::time::Duration;
 
 use crate::types::MemberId;
 
-/// Times and limits of one group's core. All members of a group should have the same times.
+/// Timeouts and limits of one Raft node. All members of a group should use the same timeouts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// This member.
     pub id: MemberId,
-    /// The base of the election timeout: each timeout is drawn uniformly from `[base, 2 * base)`, so that
-    /// members rarely stand at the same moment (paper, section 5.2). It is also how long a voter shields a
-    /// leader that it hears, how long a leader leads without hearing a majority, how long a transfer may last
-    /// and how long a forwarded read waits. Too short for the network and the disk: needless elections; too
-    /// long: the time without a leader grows with it.
+    /// The base election timeout. Each timeout is drawn uniformly from `[base, 2 * base)`, so that members rarely campaign
+    /// at the same moment (paper, section 5.2). The base also bounds the leader lease that voters honour, check quorum,
+    /// a leadership transfer and a forwarded read. A value too short for the network and disk causes needless elections,
+    /// and a longer one lengthens failover.
     pub election_timeout: Duration,
-    /// How often a leader is heard when it has nothing else to send. At most a third of `election_timeout`, so
-    /// that one lost message does not start an election.
+    /// How often an idle leader sends heartbeats. At most a third of `election_timeout`, so that one lost message does
+    /// not start an election.
     pub heartbeat_interval: Duration,
-    /// How many bytes of entries go into one append, one entry at least. Larger: fewer messages while a
-    /// member catches up, but a longer time in which nothing else gets through the connection.
+    /// Maximum bytes of entries per append, which always holds at least one entry. Larger appends need fewer messages
+    /// during catch-up, but block the connection for longer.
     pub max_append_bytes: usize,
-    /// How many appends may be under way to one member before its acknowledgements are waited for.
+    /// Maximum number of unacknowledged appends per follower.
     pub max_inflight_appends: usize,
-    /// How many bytes of entries may be under way to one member; bounds what the transport must buffer for a
-    /// member that does not read.
+    /// Maximum bytes of unacknowledged entries per follower. Bounds the transport's buffer for a follower that does not read.
     pub max_inflight_bytes: usize,
-    /// How many bytes of entries the leader holds that it has not yet seen applied, before it answers
-    /// [`crate::Refusal::Busy`]. Covers what is not committed and what is committed but not applied here, so a
-    /// slow quorum and a slow state machine both push back. One proposal is always taken when nothing waits.
-    /// A follower that has not applied so many bytes of committed entries takes no more in.
+    /// Maximum bytes of unapplied entries before the leader returns [`crate::Refusal::Busy`]. Both uncommitted and committed
+    /// entries count, so a slow quorum and a slow state machine both cause backpressure. One proposal is always accepted
+    /// when nothing is pending. A follower stops accepting entries above this many committed but unapplied bytes.
     pub max_uncommitted_bytes: usize,
-    /// How many entries a member may be behind the leader's last one and still count as caught up, for
-    /// promotion, transfer and for the health of a configuration that is to be left with fewer voters.
+    /// How many entries a member may lag behind the leader and still count as caught up. Checked for learner promotion,
+    /// leadership transfer and the voters that remain after a membership change.
     pub lag_bound: u64,
-    /// How many bytes of entries one [`crate::Effect::Apply`] holds at most, one entry at least: bounds one
-    /// batch of the state store.
+    /// Maximum bytes of entries per [`crate::Effect::Apply`], which always holds at least one entry. Bounds a state store batch.
     pub max_apply_bytes: usize,
-    /// Seeds election timeouts and the marks of forwarded reads. It must differ between members, and between
-    /// two lives of one member: a reply to a read of the earlier life must not answer one of this life.
+    /// Seeds election timeouts and the request ids of forwarded reads. Must differ between members and between restarts
+    /// of a member, so that a reply to a read from before the restart cannot match a new read.
     pub seed: u64,
 }
 
@@ -59,7 +55,7 @@ impl Config {
         }
     }
 
-    /// Says what is wrong with it, field by field.
+    /// Returns the first invalid field as an error.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.heartbeat_interval.is_zero() {
             return Err(ConfigError::Zero("heartbeat_interval"));
@@ -84,10 +80,10 @@ impl Config {
     }
 }
 
-/// What is wrong with a [`Config`].
+/// Why a [`Config`] is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// A field that must not be zero is.
+    /// The named field is zero.
     #[error("{0} must be more than zero")]
     Zero(&'static str),
     /// One lost heartbeat would start an election.
@@ -95,9 +91,9 @@ pub enum ConfigError {
         "election_timeout ({election:?}) must be at least three times heartbeat_interval ({heartbeat:?})"
     )]
     ElectionTooShort {
-        /// As configured.
+        /// The configured election timeout.
         election: Duration,
-        /// As configured.
+        /// The configured heartbeat interval.
         heartbeat: Duration,
     },
 }

@@ -1,18 +1,18 @@
-//! Which configuration is in force: what the state says, and after it what the log says.
+//! Tracks the current membership configuration and the earlier ones that log truncation can restore.
 
 use crate::log::Log;
 use crate::planted::planted;
 use crate::types::*;
 
-/// The configurations that the log still may fall back to, the last of them in force: one takes effect as soon as
-/// it is in the log, and goes with its entry when that is truncated.
+/// The last committed configuration and all later ones; the latest is current. A configuration takes effect as soon as it
+/// is in the log, and is rolled back if its entry is truncated.
 pub(crate) struct Configurations {
     /// By index, never empty. The first is committed.
     history: Vec<(Index, Configuration)>,
 }
 
 impl Configurations {
-    /// What the state says (applied up to `applied`), and after it what the log says.
+    /// Rebuilds the history from the applied configuration and the log entries after `applied`.
     pub(crate) fn restore(
         index: Index,
         configuration: Configuration,
@@ -33,7 +33,7 @@ impl Configurations {
     fn latest(&self) -> &(Index, Configuration) {
         self.history
             .last()
-            .unwrap_or_else(|| unreachable!("a committed configuration never goes"))
+            .unwrap_or_else(|| unreachable!("the committed configuration is never dropped"))
     }
 
     pub(crate) fn in_force(&self) -> &Configuration {
@@ -52,7 +52,7 @@ impl Configurations {
         self.history.push((index, configuration));
     }
 
-    /// The log was truncated from `from` on: what stood there is in force no more.
+    /// Rolls back the configurations at or after index `from`.
     pub(crate) fn truncate(&mut self, from: Index) {
         if planted!(ConfigurationNotRolledBack) {
             let in_force = self.in_force().clone();
@@ -69,17 +69,16 @@ impl Configurations {
         );
     }
 
-    /// Whether the member votes in a configuration that may turn out to be the last one committed. One that the
-    /// latest leaves out still stands while that is uncommitted: it may be the only one that can bring it to the
-    /// others, who would refuse each other their votes for ever (thesis, section 4.2.2). Its own vote does not
-    /// count then.
+    /// Whether the member is a voter in any configuration that may end up as the last committed one. A member removed by
+    /// an uncommitted configuration still campaigns: it may be the only one that can replicate that entry, while the others
+    /// keep refusing each other's votes (thesis, section 4.2.2). Its own vote does not count then.
     pub(crate) fn may_stand(&self, id: MemberId) -> bool {
         self.history
             .iter()
             .any(|(_, configuration)| configuration.is_voter(id))
     }
 
-    /// Everything up to `commit` is committed: earlier configurations cannot come back.
+    /// Drops the configurations that a later committed one supersedes.
     pub(crate) fn committed(&mut self, commit: Index) {
         let settled = self
             .history
@@ -89,12 +88,12 @@ impl Configurations {
         self.history.drain(..settled.saturating_sub(1));
     }
 
-    /// No entry of the log is left.
+    /// Drops the uncommitted configurations, because the whole log was discarded.
     pub(crate) fn forget_log(&mut self) {
         self.history.truncate(1);
     }
 
-    /// The state is that of a snapshot; what the log holds beyond it stays.
+    /// Adopts a snapshot's configuration and keeps those after the snapshot.
     pub(crate) fn installed(&mut self, snapshot: &SnapshotMeta) {
         self.history.retain(|(index, _)| *index > snapshot.index);
         self.history.insert(

@@ -1,5 +1,5 @@
-//! What this member's disk has been given and what it is known to hold. Several writes may be under way at once;
-//! they become durable in order.
+//! Tracks which log entries and vote were submitted to the disk and which are durable. Several writes may be in flight,
+//! and they complete in order.
 
 use std::collections::VecDeque;
 
@@ -9,23 +9,23 @@ use crate::planted::planted;
 use crate::types::*;
 
 pub(crate) struct Disk {
-    /// The last write given out.
+    /// The last write issued.
     issued: WriteId,
     /// The last write known to be durable.
     done: WriteId,
-    /// Writes under way, and up to where the log will be durable with each. An index leaves a write's claim when
-    /// the entry is overwritten: else a late report for the old entry would vouch for the new one (the ABA race
-    /// of asynchronous appends, etcd `async_storage_writes_append_aba_race.txt`).
+    /// Writes in flight, each with the index up to which it makes the log durable. Truncation lowers that index.
+    /// Otherwise a late completion for an old entry would mark its replacement as durable (the ABA race of asynchronous
+    /// appends, etcd `async_storage_writes_append_aba_race.txt`).
     under_way: VecDeque<(WriteId, Index)>,
     /// The log is durable up to here.
     durable: Index,
-    /// Entries up to here were given out.
+    /// Entries up to here were submitted in a write.
     handed: Index,
     /// The vote is newer than the last write.
     vote_changed: bool,
     /// The write that holds the current vote.
     vote_write: WriteId,
-    /// A new start of the log that has not been given out yet.
+    /// A new log start that has not been submitted yet.
     reset: Option<LogStart>,
 }
 
@@ -48,7 +48,7 @@ impl Disk {
         self.durable
     }
 
-    /// Entries beyond it have not been given to the disk.
+    /// The last index submitted to the disk.
     pub(crate) fn handed(&self) -> Index {
         self.handed
     }
@@ -61,7 +61,7 @@ impl Disk {
         !self.vote_changed && self.vote_write <= self.done
     }
 
-    /// The log now ends at `last`: what any write put beyond it is gone.
+    /// Records that the log was truncated after `last`. Earlier writes no longer count beyond it.
     pub(crate) fn truncated(&mut self, last: Index) {
         self.handed = self.handed.min(last);
         self.durable = self.durable.min(last);
@@ -73,7 +73,7 @@ impl Disk {
         }
     }
 
-    /// The log begins anew. Up to its start the state is durable, which is as good as the entries.
+    /// Records a new log start. The state is durable up to it, which is as good as durable entries.
     pub(crate) fn reset(&mut self, start: LogStart) {
         if start.drop_suffix {
             self.truncated(start.index);
@@ -88,7 +88,7 @@ impl Disk {
         });
     }
 
-    /// All that changed since the last write, as one write.
+    /// Collects all changes since the last write into one write.
     pub(crate) fn take(&mut self, vote: Vote, log: &Log) -> Option<Write> {
         let entries = log.slice(self.handed + 1, log.last_index(), usize::MAX);
         if entries.is_empty() && !self.vote_changed && self.reset.is_none() {
@@ -123,7 +123,7 @@ impl Disk {
         self.done = self.done.max(id);
     }
 
-    /// What a message must wait for that rests on everything given out so far.
+    /// The latest write, if it is not yet durable. A message that depends on all writes so far waits for it.
     pub(crate) fn all(&self) -> Option<WriteId> {
         (self.done < self.issued).then_some(self.issued)
     }

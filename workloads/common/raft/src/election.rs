@@ -1,5 +1,5 @@
-//! Elections: pre-vote, vote, and the shield that voters hold over a leader they hear (paper, sections 5.2 and
-//! 5.4.1; thesis, sections 4.2.3, 6.2 and 9.6).
+//! Leader election: pre-vote, voting, the leader lease against disruptive servers, and check quorum (paper, sections 5.2
+//! and 5.4.1; thesis, sections 4.2.3, 6.2 and 9.6).
 
 use crate::planted::planted;
 use crate::quorum::Outcome;
@@ -7,24 +7,24 @@ use crate::state::{Gate, Leader, Raft, RoleState, Votes};
 use crate::status::{Ignored, Role};
 use crate::types::*;
 
-/// A request for a vote, without who asks in which term.
+/// The body of a vote or pre-vote request.
 pub(crate) struct VoteRequest {
     pub(crate) pre: bool,
     pub(crate) last: Position,
 }
 
-/// So many elections a member that would lead badly leaves to others: each of them has had its timeout by then.
+/// How many election timeouts a degraded member skips. By then every other member has timed out at least once.
 const LEFT_TO_OTHERS: u32 = 2;
 
 impl Raft {
-    /// A new timeout, drawn anew each time (paper, section 5.2).
+    /// Draws a new randomized election timeout (paper, section 5.2).
     pub(crate) fn arm_election(&mut self) {
         let base = self.config.election_timeout;
         let spread = u64::try_from(base.as_nanos()).unwrap_or(u64::MAX).max(1);
         self.election_deadline = self.now + base + Now::from_nanos(self.rng.u64(0..spread));
     }
 
-    /// Whether a leader is known to be there: its voters refuse to replace it.
+    /// Whether this member leads or heard the leader within an election timeout. If so, it ignores vote requests.
     pub(crate) fn hears_leader(&self) -> bool {
         match self.role {
             RoleState::Leader(_) => true,
@@ -34,7 +34,7 @@ impl Raft {
         }
     }
 
-    /// No leader was heard for a whole timeout.
+    /// Starts a pre-vote, if allowed, after no leader was heard for a whole timeout.
     pub(crate) fn on_election_timeout(&mut self) {
         self.arm_election();
         self.set_leader(None);
@@ -47,7 +47,7 @@ impl Raft {
         }
     }
 
-    /// Whether somebody else is to stand first. Not for ever: a bad leader is better than none.
+    /// Whether to skip this campaign in favour of healthier members. Bounded, because a degraded leader is better than none.
     fn leaves_to_others(&mut self) -> bool {
         let leaves =
             self.stands_last && !self.is_single_voter() && self.left_to_others < LEFT_TO_OTHERS;
@@ -55,14 +55,14 @@ impl Raft {
         leaves
     }
 
-    /// Asks for votes without a new term: a member that cannot win (cut off, behind, removed) disturbs nobody.
+    /// Starts a pre-vote. The term does not change, so a partitioned, lagging or removed member disrupts nobody.
     fn ask_whether_electable(&mut self) {
         self.role = RoleState::PreCandidate(Votes::from([(self.config.id, true)]));
         self.ask_for_votes(self.vote.term + 1, true, false);
         self.count_votes();
     }
 
-    /// Stands for election in a new term. `transfer`: on the leader's word.
+    /// Becomes a candidate in a new term. `transfer` is true if the leader sent `TimeoutNow`.
     pub(crate) fn stand(&mut self, transfer: bool) {
         self.vote = Vote {
             term: self.vote.term + 1,
@@ -79,8 +79,8 @@ impl Raft {
 
     fn ask_for_votes(&mut self, term: Term, pre: bool, transfer: bool) {
         let last = self.log.last();
-        // A real request claims a log and a vote, so both must be on disk: after a crash this member could stand
-        // in the same term again with a shorter log, and be elected by answers that were given to the longer one.
+        // A real request needs the log and vote to be durable. Otherwise, after a crash, this member could campaign in
+        // the same term with a shorter log and win with votes that were granted to the longer one.
         let gate = if pre { Gate::None } else { Gate::AllWritten };
         let me = self.config.id;
         let others: Vec<MemberId> = {
@@ -103,7 +103,7 @@ impl Raft {
         }
     }
 
-    /// Looks whether the election is decided.
+    /// Tallies the votes and acts if the election is decided.
     pub(crate) fn count_votes(&mut self) {
         let me = self.config.id;
         let own_is_durable = self.disk.vote_is_durable();
@@ -116,7 +116,7 @@ impl Raft {
                     Outcome::Open => {}
                 }
             }
-            // A candidate's own vote counts like any other: when it is durable.
+            // A candidate's own vote counts only once it is durable, like any other.
             RoleState::Candidate(votes) => {
                 let vote = |id| {
                     if id == me {
@@ -155,13 +155,13 @@ impl Raft {
                 progress.heard = Some(self.now);
             }
         }
-        // Commits what earlier terms left behind, and tells where the log stands (paper, sections 5.4.2 and 8).
+        // The no-op entry commits the entries of earlier terms and establishes the commit index (paper, sections 5.4.2 and 8).
         if !planted!(OldTermCommit) {
             self.append(Payload::Empty);
         }
     }
 
-    /// Follows `leader`, or nobody yet, in `term`.
+    /// Becomes a follower in `term`, with `leader` if known.
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<MemberId>) {
         assert!(term >= self.vote.term, "terms never fall");
         if term > self.vote.term {
@@ -183,7 +183,7 @@ impl Raft {
         }
     }
 
-    /// Who leads, as far as this member knows.
+    /// Sets the known leader. A change fails forwarded reads and may end a leadership transfer.
     pub(crate) fn set_leader(&mut self, leader: Option<MemberId>) {
         if leader == self.leader {
             return;
@@ -201,8 +201,8 @@ impl Raft {
         if planted!(WaitsForWhoeverAsks) {
             self.arm_election();
         }
-        // Membership is not looked at: a member may be asked before it has seen the entry that makes it, or the
-        // candidate, a voter (thesis, section 4.2.2).
+        // Membership is not checked. The request may arrive before the entry that makes this member, or the candidate,
+        // a voter (thesis, section 4.2.2).
         let free = self.vote.voted_for.is_none() && self.leader.is_none();
         let may = (pre && term > self.vote.term) || self.vote.voted_for == Some(from) || free;
         if !may || !self.log.is_at_most(last) {
@@ -251,8 +251,8 @@ impl Raft {
         self.count_votes();
     }
 
-    /// A leader that has not heard a majority within an election timeout cannot know that it still leads; clients
-    /// are better served elsewhere (thesis, section 6.2).
+    /// Check quorum: a leader steps down if no quorum responded within an election timeout, so that clients can move to
+    /// another member (thesis, section 6.2).
     pub(crate) fn check_quorum(&mut self) {
         let heard = self.configurations.in_force().reached(|id| self.heard(id));
         let alive = heard

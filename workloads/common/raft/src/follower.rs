@@ -1,4 +1,4 @@
-//! Replication, the follower's side: what is taken into the log, and what is promised for it (paper, section 5.3).
+//! Log replication on the follower: appends, acknowledgements and snapshot installation (paper, section 5.3).
 
 use crate::io::{Effect, LogStart};
 use crate::planted::planted;
@@ -6,18 +6,18 @@ use crate::state::{Ack, Gate, LIMIT, Raft, RoleState};
 use crate::status::Ignored;
 use crate::types::*;
 
-/// What a leader says in one append.
+/// The body of an AppendEntries request.
 pub(crate) struct Append {
     pub(crate) prev: Position,
     pub(crate) entries: Vec<Entry>,
     pub(crate) commit: Index,
     pub(crate) round: u64,
-    /// What the leader counts on this member for.
+    /// The leader's match index for this member.
     pub(crate) acknowledged: Index,
 }
 
 impl Append {
-    /// Consecutive, terms never falling, none beyond the leader's own. Only a broken sender fails this.
+    /// Whether indexes are consecutive and terms are monotonic and at most the leader's. Only a faulty sender fails this.
     fn is_well_formed(&self, leader_term: Term) -> bool {
         let mut last = self.prev;
         let in_order = self.entries.iter().all(|entry| {
@@ -34,7 +34,7 @@ impl Append {
 }
 
 impl Raft {
-    /// An append, or a heartbeat, of the current term.
+    /// Handles an append or heartbeat of the current term.
     pub(crate) fn on_append(&mut self, from: MemberId, append: Append) {
         let two_leaders = self.leader.is_some_and(|leader| leader != from);
         if two_leaders || !append.is_well_formed(self.vote.term) {
@@ -53,8 +53,8 @@ impl Raft {
         match self.take_in(append) {
             Ok(matched) => {
                 self.set_commit(self.commit.max(commit.min(matched)));
-                // A heartbeat is answered at once with what is durable; the promise for entries still on their
-                // way to the disk was given when they came.
+                // A heartbeat is acknowledged at once with the durable index. Entries that are still being written have
+                // their own pending acknowledgement.
                 let matched = if is_heartbeat {
                     matched.min(self.disk.durable())
                 } else {
@@ -62,7 +62,7 @@ impl Raft {
                 };
                 self.acknowledge(from, matched, round, is_heartbeat);
             }
-            // Within a term what agreed with its leader stays (log matching), and was durable before it was acknowledged.
+            // Acknowledged entries were durable and cannot change within a term (log matching), so the disk lost them.
             Err(Some(conflict)) if conflict.rejected <= acknowledged => {
                 self.out.push(Effect::Forgot {
                     index: conflict.rejected,
@@ -81,19 +81,18 @@ impl Raft {
         }
     }
 
-    /// Makes the log agree with the leader's up to the last entry of `append`; that index, or where the logs
-    /// depart. `Err(None)`: it would overwrite what is committed, which no sound leader asks.
+    /// Appends the leader's entries, truncating a conflicting suffix. Returns the match index or the conflict. `Err(None)`
+    /// means that the append would overwrite committed entries, which a correct leader never does.
     fn take_in(&mut self, append: Append) -> Result<Index, Option<Conflict>> {
         let Append {
             prev, mut entries, ..
         } = append;
         let last = prev.index + entries.len() as u64;
-        // What is committed agrees with every later leader's log (leader completeness); it may be compacted too.
+        // Committed entries match every later leader's log (leader completeness), and may already be compacted.
         if last <= self.commit {
             return Ok(self.commit);
         }
-        // As if it had not come: the leader's window fills up, and the heartbeat after this member has applied
-        // some finds out where to go on.
+        // Backpressure: drop the entries. The leader's window fills up, and a later heartbeat finds where to resume.
         if self.is_full() && !planted!(UnappliedUnbounded) {
             return Ok(self.commit);
         }
@@ -108,7 +107,7 @@ impl Raft {
         {
             self.truncate(prev.index + 1);
         }
-        // What is there already stays, and what follows it: a late append must not take acknowledged entries away.
+        // Keep matching entries and their suffix, because a delayed append must not remove acknowledged entries.
         let held = |entry: &Entry| match self.log.term(entry.index) {
             Some(term) => term == entry.term,
             None => entry.index < self.log.start().index,
@@ -144,7 +143,7 @@ impl Raft {
         self.configurations.truncate(from);
     }
 
-    /// Where the logs may still agree: the leader need not walk back one by one.
+    /// Builds a conflict hint, so that the leader need not probe one entry at a time.
     fn conflict(&self, prev: Position) -> Conflict {
         let hint_index = self
             .log
@@ -175,9 +174,8 @@ impl Raft {
         }
     }
 
-    /// Gives the round's acknowledgement out. What it promises must be durable, the term included: a member that
-    /// forgets the term could help to elect an older leader, one that forgets the entries could lose what a
-    /// quorum has committed.
+    /// Sends the round's acknowledgement. The entries and the term must be durable first. A member that forgot the term
+    /// could help elect an older leader, and one that forgot the entries could lose committed data.
     pub(crate) fn flush_ack(&mut self) {
         let Some(Ack {
             to,
@@ -206,7 +204,7 @@ impl Raft {
                 Gate::None,
             );
         }
-        // A slow disk holds up the promise, not the sign of life and not the reads that wait for the echo.
+        // A slow disk delays only the match index. Heartbeat and ReadIndex responses go out at once.
         if (prompt || news) && vote_is_durable {
             self.send_message(
                 to,
@@ -227,8 +225,8 @@ impl Raft {
         );
     }
 
-    /// Whether a snapshot may become this member's state: it is ahead of it, and contradicts nothing that is
-    /// known to be committed here. To be asked before one is installed, and before one is taken on offer.
+    /// Whether a snapshot is ahead of the applied state and consistent with the committed log. Check this before
+    /// accepting an offer and again before installing.
     pub fn wants_snapshot(&self, snapshot: &SnapshotMeta) -> bool {
         let can_be = (1..=LIMIT).contains(&snapshot.term)
             && snapshot.index <= LIMIT
@@ -237,7 +235,7 @@ impl Raft {
         can_be && snapshot.index > self.applied && (agrees || snapshot.index > self.commit)
     }
 
-    /// The state is that of a snapshot now.
+    /// Resets the log and indexes after a snapshot was installed.
     pub(crate) fn installed(&mut self, snapshot: &SnapshotMeta) {
         if snapshot.index <= self.applied {
             return;

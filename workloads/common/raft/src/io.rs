@@ -1,49 +1,49 @@
-//! What goes into the core and what comes out of it.
+//! Inputs and effects of the Raft state machine.
 
 use crate::types::*;
 
-/// What happened. Every input comes with the time at which it is taken in.
+/// An event for [`crate::Raft::step`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Time has passed (at the latest when [`crate::Raft::deadline`] says so).
+    /// A timer tick, due at the latest at [`crate::Raft::deadline`].
     Tick,
     /// A message came from a member.
     Receive {
-        /// Who sent it; the transport has verified that.
+        /// The sender, as verified by the transport.
         from: MemberId,
-        /// What it says.
+        /// The message.
         message: Message,
     },
     /// Every write up to and including this one is durable.
     Written(WriteId),
-    /// A member asks to append a command. Answered by [`Effect::Proposed`] or [`Effect::Refused`].
+    /// Proposes a command. Answered by [`Effect::Proposed`] or [`Effect::Refused`].
     Propose {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
         /// The command.
         command: bytes::Bytes,
     },
-    /// Asks for an index at which a read is linearizable; a follower asks its leader.
+    /// Requests a read index for a linearizable read (ReadIndex). A follower forwards it to the leader.
     /// Answered by [`Effect::Read`] or [`Effect::Refused`].
     Read {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
     },
-    /// Asks for a change of the configuration. Answered by [`Effect::Proposed`] or [`Effect::Refused`].
+    /// Proposes a membership change. Answered by [`Effect::Proposed`] or [`Effect::Refused`].
     Change {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
-        /// The configuration index that it was decided on.
+        /// The configuration index that the change is based on.
         expected: Index,
         /// The change.
         change: Change,
     },
-    /// Asks to hand leadership over; without a name to the most caught-up voter.
+    /// Requests a leadership transfer.
     /// Answered by [`Effect::Transferred`] or [`Effect::Refused`].
     Transfer {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
-        /// To whom.
+        /// The transferee; `None` picks the most caught-up voter.
         to: Option<MemberId>,
     },
     /// The state machine has applied everything up to this index.
@@ -57,24 +57,23 @@ pub enum Input {
         /// `Some(index)` when it is installed there.
         index: Option<Index>,
     },
-    /// This member's state now is that of a snapshot (durably). The log before it goes; what follows it stays
-    /// when the entry at the snapshot's index has the snapshot's term.
-    /// The shell asks [`crate::Raft::wants_snapshot`] first; entries may be handed out while it installs, so its
-    /// state skips those at or below the index it has, and never goes back.
+    /// A snapshot was installed durably. The log up to it is dropped. The suffix is kept if the entry at the snapshot's
+    /// index has the snapshot's term. The caller checks [`crate::Raft::wants_snapshot`] first. Entries may be emitted for
+    /// apply during the install, so the caller must skip those at or below its applied index.
     Installed(SnapshotMeta),
     /// The transport lost its connection to a member, or messages to it: probe instead of pipelining.
     Unreachable(MemberId),
-    /// Whether this member would lead badly: then it stands for election only when nobody else has for long enough.
+    /// Whether this member is degraded. If so, it campaigns only after the others have had time to.
     StandLast(bool),
 }
 
-/// A change of the configuration.
+/// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Adds a learner. Takes one entry: nobody's vote changes.
+    /// Adds a learner. Needs only one entry, because the voters do not change.
     AddLearner(MemberId, Contact),
-    /// Sets the voters through a joint configuration: the leader leaves it by itself as soon as it is committed.
-    /// `promote` are learners that become voters, `remove` are voters or learners that leave.
+    /// Changes the voters through joint consensus. The leader leaves the joint configuration automatically once it is
+    /// committed.
     Reconfigure {
         /// Learners to make voters; each must have caught up.
         promote: std::collections::BTreeSet<MemberId>,
@@ -83,55 +82,54 @@ pub enum Change {
     },
 }
 
-/// What is to be done, in this order.
+/// An action for the caller. Effects must be executed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Make durable. Writes are numbered and become durable in order; several may be under way at once.
+    /// Persist a write. Writes are numbered and complete in order, and several may be in flight.
     Write(Write),
     /// Send, but not before the write `after` is durable. The leader's own appends carry `None`: its disk and
     /// the network run in parallel (thesis, section 10.2.1).
     Send {
         /// The receiver.
         to: MemberId,
-        /// What to send.
+        /// The message.
         message: Message,
-        /// The write that must be durable first: a vote or an acknowledgement rests on it.
+        /// The write that must be durable first, because a vote or acknowledgement depends on it.
         after: Option<WriteId>,
     },
     /// These entries are committed: apply them, in order, each exactly once.
     Apply(Vec<Entry>),
-    /// The command or change of this ticket is in the log here; whether it will be applied is known when
-    /// an entry of that index is.
+    /// The proposal was appended to the local log. It takes effect if the entry committed at `index` has `term`.
     Proposed {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
-        /// Its place.
+        /// The entry's index.
         index: Index,
-        /// Its term.
+        /// The entry's term.
         term: Term,
     },
     /// The read of this ticket is linearizable once `index` is applied.
     Read {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
         /// Serve once this is applied.
         index: Index,
     },
-    /// The request of this ticket was not taken: it has had no effect, and will have none.
+    /// The request was refused. It had no effect and will have none.
     Refused {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
-        /// Why.
+        /// The reason.
         reason: Refusal,
     },
-    /// The transfer of this ticket ended: another leads now, or the time is over.
+    /// A leadership transfer ended, because a leader was elected or it timed out.
     Transferred {
-        /// The caller's mark.
+        /// The caller's request id.
         ticket: Ticket,
-        /// What came of it.
+        /// The result.
         handover: Handover,
     },
-    /// A member needs what the log no longer has: send it a snapshot at or beyond `at_least`, then answer with
+    /// A follower needs compacted entries. Send it a snapshot at or beyond `at_least`, then report
     /// [`Input::SnapshotDone`].
     NeedSnapshot {
         /// The receiver.
@@ -139,38 +137,36 @@ pub enum Effect {
         /// The first index that the log still has, minus one.
         at_least: Index,
     },
-    /// The entry at this index was acknowledged to the leader of this term, and is not here any more: the disk lost what
-    /// others count on. This member must not go on.
+    /// The disk lost an entry that this member acknowledged to the current leader. The member must stop taking part.
     Forgot {
-        /// Where the logs should agree, and do not.
+        /// The index at which the logs should match but do not.
         index: Index,
     },
     /// Role, term, leader or configuration changed; for status, metrics and waiting requests.
     Changed,
 }
 
-/// What came of a transfer of leadership.
+/// The result of a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Handover {
-    /// Another leads.
+    /// Another member is the leader.
     Done,
-    /// The successor was never told to stand: it does not, because of this transfer.
+    /// `TimeoutNow` was never sent, so the transfer has no effect.
     Failed,
-    /// It was told to, and nobody knows whether it will: it may have yet to hear of it, or to win.
+    /// `TimeoutNow` was sent, and the transferee may still receive it or win the election.
     Unknown,
 }
 
-/// Something to make durable. Parts that are absent stay as they were.
+/// Changes to persist. Absent parts are unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// Its number.
+    /// The write id.
     pub id: WriteId,
     /// The vote, when it changed.
     pub vote: Option<Vote>,
-    /// The log now begins after this snapshot (index, term); entries up to it, and when `drop_suffix` all
-    /// entries, are gone.
+    /// A new log start after a snapshot. Entries up to it are dropped, and with `drop_suffix` all entries are.
     pub reset: Option<LogStart>,
-    /// Entries to put at their index; whatever was at or after the first one is gone.
+    /// Entries to append. They replace everything at or after the first index.
     pub entries: Vec<Entry>,
 }
 
@@ -185,62 +181,62 @@ pub struct LogStart {
     pub drop_suffix: bool,
 }
 
-/// Why a request was not taken.
+/// Why a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Somebody else leads, or nobody.
-    #[error("this member does not lead (leader: {0:?})")]
+    /// This member is not the leader. Holds the leader, if known.
+    #[error("this member is not the leader (leader: {0:?})")]
     NotLeader(Option<MemberId>),
-    /// Leadership is being handed over.
-    #[error("leadership is being handed over")]
+    /// A leadership transfer is in progress.
+    #[error("a leadership transfer is in progress")]
     Transferring,
-    /// The log not yet committed holds as much as it may.
+    /// Too many bytes are uncommitted or unapplied.
     #[error("{0} bytes are waiting to be committed; try again")]
     Busy(usize),
-    /// A member (as a leader of this term) has not yet committed an entry of its term.
+    /// The leader has not yet committed an entry of its term.
     #[error("the leader has not committed an entry of its term yet")]
     NotReady,
-    /// Another configuration is in force.
-    #[error("decided on configuration {expected}, but {actual} is in force")]
+    /// The change is based on an outdated configuration.
+    #[error("the change is based on configuration {expected}, but the current one is {actual}")]
     Outdated {
-        /// What the request said.
+        /// The configuration index in the request.
         expected: Index,
-        /// What is in force.
+        /// The current configuration index.
         actual: Index,
     },
-    /// The last change is not finished.
+    /// The previous membership change is not finished.
     #[error("the change of configuration at index {0} is not finished")]
     ChangeInProgress(Index),
-    /// The member to promote, or to lead, lags.
+    /// The learner to promote, or the transferee, is lagging.
     #[error(
         "{member} is at {matched}, {lag} entries behind the leader, or has not answered it for too long"
     )]
     Lagging {
-        /// Who.
+        /// The lagging member.
         member: MemberId,
-        /// The highest index it is known to hold.
+        /// Its match index.
         matched: Index,
-        /// How far that is from the leader's last.
+        /// Its distance from the leader's last index.
         lag: u64,
     },
-    /// Too few of the voters that would remain are known to be there and caught up.
-    #[error("only {healthy} of the {voters} voters that would remain are there and caught up")]
+    /// Too few of the remaining voters are active and caught up.
+    #[error("only {healthy} of the {voters} voters that would remain are reachable and caught up")]
     WouldLoseQuorum {
         /// The voters that would remain.
         voters: usize,
-        /// Those of them that answer and have caught up.
+        /// Those of them that are active and caught up.
         healthy: usize,
     },
     /// The member is not in the configuration, or not in the part that the request needs.
-    #[error("{0} is not a member that this can be done to")]
+    #[error("{0} is not a member, or has the wrong role for this request")]
     NoSuchMember(MemberId),
-    /// Leadership goes to another voter than the leader, and none was named or is there.
-    #[error("there is nobody to hand leadership to: it goes to another voter than the leader")]
+    /// There is no transferee other than the leader itself.
+    #[error("no target for the leadership transfer: it must be a voter other than the leader")]
     NoSuccessor,
     /// The identity is, or was, in the group: identities are never used twice.
     #[error("{0} is, or was, a member of this group: an identity is added once")]
     AlreadyMember(MemberId),
-    /// The member to promote votes already.
+    /// The member to promote is already a voter.
     #[error("{0} is a voter already")]
     AlreadyVoter(MemberId),
 }

@@ -1,17 +1,18 @@
-//! Raft (Ongaro and Ousterhout 2014, "the paper"; Ongaro's thesis of 2014, "the thesis") as a state machine
-//! without I/O: `step(input, now)` takes in, `flush(now)` gives out (see [`Raft`]).
+//! Raft (Ongaro and Ousterhout 2014, "the paper"; Ongaro's thesis of 2014, "the thesis") as a sans-io state machine.
+//! `step(input, now)` handles inputs and `flush(now)` emits effects (see [`Raft`]).
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `types`, `io` | the vocabulary; what goes in, what comes out |
-//! | `state`, `raft` | the parts together; which module takes what |
-//! | `election` | pre-vote, vote, check-quorum |
-//! | `replication`, `follower` | the two sides of appends and acknowledgements |
-//! | `read`, `readers` | linearizable reads |
-//! | `membership`, `configurations`, `quorum` | configurations and their majorities |
-//! | `transfer` | handing leadership over |
-//! | `log`, `disk`, `progress` | the log in memory; what the disk has of it; what other members have |
-//! | `restore` | what a restart makes of a disk |
+//! | `types`, `io` | protocol types; inputs and effects |
+//! | `state`, `raft` | node state; input dispatch and accessors |
+//! | `election` | pre-vote, vote, check quorum |
+//! | `replication`, `follower` | log replication on the leader and on the follower |
+//! | `read`, `readers` | linearizable reads (ReadIndex) |
+//! | `membership`, `configurations`, `quorum` | joint consensus, learners and quorums |
+//! | `transfer` | leadership transfer |
+//! | `log`, `disk`, `progress` | the in-memory log; its durability; follower progress |
+//! | `restore` | recovery after a restart |
+//! | `leader_clock` | the replicated time by which client sessions expire |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod config;

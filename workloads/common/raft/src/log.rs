@@ -1,16 +1,15 @@
-//! The log in memory: every entry from the log's start on, in order, with what it weighs.
+//! The in-memory Raft log: all entries after the log start, with their sizes.
 
 use std::collections::VecDeque;
 
 use crate::types::*;
 
-/// What an entry costs beside its command, about: index, term, place in the queue, frame on the wire.
+/// Approximate bytes per entry beyond its payload: index, term, queue slot and wire framing.
 const ENTRY_OVERHEAD: u64 = 64;
 
 struct Slot {
     entry: Entry,
-    /// Bytes of all entries up to and including this one since the log was made, so that the weight of any
-    /// range is one subtraction.
+    /// Cumulative size of all entries up to and including this one, so that the size of a range is one subtraction.
     end: u64,
 }
 
@@ -60,7 +59,7 @@ impl Log {
         self.start.index + self.slots.len() as u64
     }
 
-    /// Where an index stands in `slots`; `None` at or before the start and beyond the end.
+    /// The slot of `index`; `None` at or before the start and beyond the end.
     fn slot(&self, index: Index) -> Option<&Slot> {
         let place = index.checked_sub(self.start.index + 1)?;
         self.slots.get(usize::try_from(place).ok()?)
@@ -107,7 +106,7 @@ impl Log {
         self.start_end = end;
     }
 
-    /// Begins anew after `start`.
+    /// Discards all entries and restarts the log after `start`.
     pub(crate) fn reset(&mut self, start: Position) {
         *self = Self::new(start);
     }
@@ -116,7 +115,7 @@ impl Log {
         self.slot(index).map_or(self.start_end, |slot| slot.end)
     }
 
-    /// What the entries in `(after, up_to]` weigh.
+    /// The size of the entries in `(after, up_to]`.
     pub(crate) fn bytes(&self, after: Index, up_to: Index) -> u64 {
         self.end(up_to).saturating_sub(self.end(after))
     }
@@ -125,7 +124,7 @@ impl Log {
         self.bytes(self.start.index, self.last_index())
     }
 
-    /// Entries from `from` to `to` that weigh at most `max_bytes`, one at least. Commands are shared, not copied.
+    /// Entries in `from..=to`, limited to `max_bytes` but at least one. Commands are shared, not copied.
     pub(crate) fn slice(&self, from: Index, to: Index, max_bytes: usize) -> Vec<Entry> {
         let to = to.min(self.last_index());
         if from <= self.start.index || from > to {
@@ -149,9 +148,9 @@ impl Log {
             .collect()
     }
 
-    /// The highest index at or before `index` whose term is at most `term`: entries of a higher term cannot be
-    /// those of a log that has `term` there (paper, end of section 5.3; here for both sides at once, as etcd does).
-    /// May be below the start, when all that is held has a higher term.
+    /// The highest index at or before `index` whose term is at most `term`. Entries of a higher term cannot match a log
+    /// that has `term` there (paper, end of section 5.3). Both leader and follower use this, as in etcd. The result may be
+    /// below the log start if all entries have a higher term.
     pub(crate) fn highest_at_most(&self, index: Index, term: Term) -> Index {
         let index = index.min(self.last_index());
         if index < self.start.index {

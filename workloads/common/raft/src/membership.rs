@@ -1,4 +1,4 @@
-//! How the configuration changes (paper, section 6; thesis, chapter 4).
+//! Membership changes with learners and joint consensus (paper, section 6; thesis, chapter 4).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use crate::planted::planted;
 use crate::state::{Raft, RoleState};
 use crate::types::*;
 
-/// The configuration after `change`, and before the joint one is left; the checks that need no log.
+/// The configuration after `change`, still joint if it is a `Reconfigure`. Runs the checks that need no log.
 fn changed(current: &Configuration, change: &Change) -> Result<Configuration, Refusal> {
     let mut next = current.clone();
     match change {
@@ -42,7 +42,7 @@ fn changed(current: &Configuration, change: &Change) -> Result<Configuration, Re
     Ok(next)
 }
 
-/// Both halves agreed: the new half goes on alone.
+/// The new configuration alone, without the outgoing voters.
 fn left(joint: &Configuration) -> Configuration {
     let mut next = joint.clone();
     next.outgoing.clear();
@@ -71,9 +71,9 @@ impl Raft {
         }
     }
 
-    /// Whether a change may be begun now. One at a time, and only by a leader that has committed an entry of its
-    /// term: two changes of which each is safe alone are not when neither sees the other (Ongaro, "bug in
-    /// single-server membership changes", raft-dev 2015).
+    /// Validates a change. Changes run one at a time, and only on a leader that has committed an entry of its term. Two
+    /// individually safe changes are unsafe if neither sees the other (Ongaro, "bug in single-server membership changes",
+    /// raft-dev 2015).
     fn judge(&self, expected: Index, change: &Change) -> Result<Configuration, Refusal> {
         if self.leader_state().is_none() {
             return Err(Refusal::NotLeader(self.leader));
@@ -109,8 +109,8 @@ impl Raft {
         Ok(next)
     }
 
-    /// Refuses who is more than the lag bound behind, and who has yet to answer this leader: in a young group the bound alone
-    /// would let a member in that was never there, and a group of one would wait for it for ever.
+    /// Refuses a member that exceeds the lag bound or has never acknowledged an entry to this leader. In a young group, the
+    /// bound alone would accept a member that never existed, and a single voter would then wait for it forever.
     pub(crate) fn check_caught_up(&self, member: MemberId) -> Result<(), Refusal> {
         let matched = self.matched(member);
         let lag = self.log.last_index().saturating_sub(matched);
@@ -129,8 +129,7 @@ impl Raft {
         }
     }
 
-    /// New voters must be able to commit without waiting for one that is down or far behind: once the joint
-    /// configuration is left, the old half helps no more.
+    /// Requires a healthy majority of the new voters, because the outgoing voters no longer help after joint consensus.
     fn check_health(&self, next: &Configuration) -> Result<(), Refusal> {
         let healthy = next
             .voters
@@ -145,8 +144,8 @@ impl Raft {
         Ok(())
     }
 
-    /// What a leader owes a committed configuration: to leave it when it is joint (a new leader that finds itself
-    /// in one too), and to leave office when it is not in it (thesis, section 4.2.2).
+    /// Acts on a committed configuration. The leader leaves a joint configuration, even one it inherited, and steps down
+    /// if it is no longer a voter (thesis, section 4.2.2).
     pub(crate) fn settle_configuration(&mut self) {
         if !self.is_ready() || !self.configuration_committed() {
             return;
@@ -162,7 +161,7 @@ impl Raft {
         }
     }
 
-    /// Entries go to exactly the members of the configuration in force.
+    /// Makes the leader track exactly the members of the current configuration.
     pub(crate) fn sync_members(&mut self) {
         let next = self.log.last_index() + 1;
         let members = self.configurations.in_force().members();

@@ -1,46 +1,45 @@
-//! The bugs that simulators must find here (`quorate_planted`).
+//! Planted bugs (`quorate_planted`) that the simulator must find in this crate.
 
 quorate_planted::bugs! {
     /// A follower acknowledges entries before they are durable.
     AckBeforeSync,
     /// A vote is sent before it is durable.
     VoteBeforeSync,
-    /// The write of a vote leaves out whom it was given to.
+    /// The vote is persisted without `voted_for`.
     VoteNotWritten,
-    /// A leader commits entries of earlier terms by counting, and so needs none of its own to begin with (paper,
-    /// figure 8).
+    /// A leader commits entries of earlier terms by counting replicas, and appends no no-op entry (paper, figure 8).
     OldTermCommit,
-    /// A leader answers reads without asking whether it still leads.
+    /// A leader serves reads without confirming its leadership.
     ReadWithoutRound,
-    /// A read joins the round that is already under way when it comes.
+    /// A read joins a ReadIndex round that is already in flight.
     ReadJoinsOldRound,
-    /// A leader answers reads from a commit index of before its term.
+    /// A leader serves reads before it has committed an entry of its term.
     ReadBeforeFirstCommit,
-    /// A configuration stays in force when its entry is truncated.
+    /// A configuration stays in effect when its entry is truncated.
     ConfigurationNotRolledBack,
-    /// A joint configuration asks only the new half.
+    /// A joint configuration requires only a majority of the new voters.
     JointCountsOneHalf,
     /// Voters are exchanged in one step, without a joint configuration.
     ChangeWithoutJoint,
-    /// A change is taken before the leader has committed an entry of its term (the single-server-change bug).
+    /// A change is accepted before the leader has committed an entry of its term (the single-server-change bug).
     ChangeBeforeFirstCommit,
-    /// A follower cuts its log after every append, so that a late one takes acknowledged entries away.
+    /// A follower truncates its log on every append, so a delayed append removes acknowledged entries.
     AppendTruncatesAlways,
-    /// A follower does not look at the term of the entry before the first.
+    /// A follower skips the `prev_term` consistency check.
     NoPrevTermCheck,
     /// A leader counts itself for entries that its disk does not have yet.
     LeaderCountsItselfEarly,
-    /// A follower takes entries in however much it has not applied.
+    /// A follower accepts entries regardless of its apply backlog.
     UnappliedUnbounded,
-    /// A late report of an overwritten write counts for the entries that replaced it (ABA).
+    /// A late completion of an overwritten write counts for the entries that replaced it (ABA).
     WrittenCountsOverwritten,
-    /// A leader goes on leading though no quorum answers it.
+    /// Check quorum is disabled.
     LeadsWithoutQuorum,
-    /// A snapshot takes the place of the whole log, also of what follows it and was acknowledged.
+    /// Installing a snapshot drops the whole log, including acknowledged entries after it.
     InstallDropsSuffix,
-    /// A member that has installed a snapshot is taken to hold all that the leader's log has cut off since.
+    /// After a snapshot, the leader assumes that the follower also holds everything compacted since.
     GapAfterSnapshot,
-    /// Whoever is asked for a vote waits another timeout, also where it gives none: one that hears nothing, and so asks again
-    /// and again, keeps all others from standing.
+    /// Every vote request resets the election timer, even a rejected one. A member that can send but not receive then
+    /// keeps all others from campaigning.
     WaitsForWhoeverAsks,
 }

@@ -1,4 +1,4 @@
-//! What a leader knows of one other member, and what it may send it next (the states are those of etcd's tracker).
+//! The leader's replication progress and flow control for one follower. The states are those of etcd's tracker.
 
 use std::collections::VecDeque;
 
@@ -7,21 +7,21 @@ use crate::types::*;
 /// How entries are sent to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Where its log departs from ours is being found out: one append at a time.
+    /// The leader is searching for the match index, one append at a time.
     Probe {
-        /// One is under way; heartbeats repeat it, empty.
+        /// An append is in flight. Heartbeats repeat it without entries.
         waiting: bool,
     },
-    /// Its log follows ours: appends are sent one after the other without waiting (pipelining).
+    /// The logs match, and appends are pipelined.
     Replicate,
-    /// It needs what the log no longer has; nothing but heartbeats until it has got a snapshot.
+    /// The follower needs compacted entries. It gets only heartbeats until it has installed a snapshot.
     Snapshot {
-        /// It can go on when it holds this index.
+        /// Replication can resume once the follower holds this index.
         at_least: Index,
     },
 }
 
-/// Limits of what may be under way to one member.
+/// Limits on in-flight appends to one follower.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
     pub(crate) appends: usize,
@@ -30,31 +30,31 @@ pub(crate) struct Window {
 
 #[derive(Debug)]
 pub(crate) struct Progress {
-    /// The highest index that it holds durably and that agrees with ours.
+    /// The match index: the highest index that the follower holds durably and that matches the leader's log.
     pub(crate) matched: Index,
     /// The next index to send; beyond `matched` it is a guess.
     pub(crate) next: Index,
     pub(crate) state: State,
-    /// Appends under way while replicating: last index and bytes of each.
+    /// The last index and size of each in-flight append in state `Replicate`.
     inflight: VecDeque<(Index, u64)>,
     inflight_bytes: u64,
-    /// When it was heard last in this term.
+    /// When the follower last responded in this term.
     pub(crate) heard: Option<Now>,
-    /// The latest read round that it echoed.
+    /// The latest read round that it acknowledged.
     pub(crate) echoed: u64,
     /// The latest read round sent to it.
     pub(crate) sent_round: u64,
     /// The commit index that it knows if nothing was lost.
     pub(crate) sent_commit: Index,
-    /// A snapshot was asked for, and what came of it was not told yet.
+    /// A snapshot was requested and its result is pending.
     pub(crate) snapshot_asked: bool,
-    /// When the last one failed: another is asked for once the member has been heard since, so at most once per
+    /// When the last snapshot failed. The next is requested only after the follower responds again, so at most once per
     /// heartbeat.
     pub(crate) snapshot_failed: Option<Now>,
 }
 
 impl Progress {
-    /// A member of which nothing is known; its log is first compared at `next - 1`.
+    /// A follower with unknown progress. The first probe is at `next - 1`.
     pub(crate) fn new(next: Index, heard: Option<Now>) -> Self {
         Self {
             matched: 0,
@@ -71,7 +71,7 @@ impl Progress {
         }
     }
 
-    /// It holds everything up to `index`, durably.
+    /// Records that the follower durably holds everything up to `index`.
     pub(crate) fn acknowledged(&mut self, index: Index) {
         self.matched = self.matched.max(index);
         while let Some((_, bytes)) = self.inflight.pop_front_if(|(last, _)| *last <= index) {
@@ -88,8 +88,8 @@ impl Progress {
         self.next = self.next.max(self.matched + 1);
     }
 
-    /// It does not have the entry before those sent. `agree` is the highest index at which its log and ours may
-    /// agree. False when the answer is not to the latest question.
+    /// Handles a rejected append. `agree` is the highest index at which the logs may match. Returns false for a stale
+    /// rejection.
     pub(crate) fn rejected(&mut self, rejected: Index, agree: Index) -> bool {
         let current = match self.state {
             State::Probe { .. } => rejected + 1 == self.next,
@@ -102,7 +102,7 @@ impl Progress {
         current
     }
 
-    /// Go back to one append at a time, from `next` on.
+    /// Switches to state `Probe` at `next`.
     pub(crate) fn probe(&mut self, next: Index) {
         self.state = State::Probe { waiting: false };
         self.next = next.max(self.matched + 1);
@@ -110,7 +110,7 @@ impl Progress {
         self.inflight_bytes = 0;
     }
 
-    /// Stop appends until it has got a snapshot.
+    /// Switches to state `Snapshot`.
     pub(crate) fn await_snapshot(&mut self, at_least: Index) {
         self.probe(self.matched + 1);
         self.state = State::Snapshot { at_least };
@@ -121,7 +121,7 @@ impl Progress {
         self.inflight.len() < window.appends && self.inflight_bytes < window.bytes
     }
 
-    /// Entries up to `last` were sent.
+    /// Records that entries up to `last` were sent.
     pub(crate) fn sent(&mut self, last: Index, bytes: u64) {
         match &mut self.state {
             State::Replicate => {

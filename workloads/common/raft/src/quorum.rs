@@ -1,11 +1,11 @@
-//! What a majority, or both majorities of a joint configuration, agree on (paper, section 6).
+//! Quorum calculations for simple and joint configurations (paper, section 6).
 
 use std::collections::BTreeSet;
 
 use crate::planted::planted;
 use crate::types::{Configuration, MemberId};
 
-/// How a vote stands.
+/// The state of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Won,
@@ -29,7 +29,7 @@ impl Configuration {
         self.is_voter(id) || self.learners.contains(&id)
     }
 
-    /// Everyone, each once, in order.
+    /// All voters and learners.
     pub fn members(&self) -> BTreeSet<MemberId> {
         self.voters
             .iter()
@@ -39,12 +39,12 @@ impl Configuration {
             .collect()
     }
 
-    /// Whether those that count make a quorum.
+    /// Whether the members for which `counts` is true form a quorum.
     pub fn is_quorum(&self, counts: impl Fn(MemberId) -> bool) -> bool {
         self.tally(|id| Some(counts(id))) == Outcome::Won
     }
 
-    /// The sets of which a majority each must agree.
+    /// The voter sets that each need a majority.
     fn halves(&self) -> impl Iterator<Item = &BTreeSet<MemberId>> {
         let new_only = planted!(JointCountsOneHalf);
         let old = Some(&self.outgoing).filter(|old| !old.is_empty() && !new_only);
@@ -57,14 +57,14 @@ impl Configuration {
         for half in self.halves() {
             let mut values: Vec<T> = half.iter().map(|id| value(*id)).collect();
             values.sort_unstable_by(|a, b| b.cmp(a));
-            // In descending order, as many as stand up to and including this place make a majority.
+            // In descending order, the values up to and including this position form a majority.
             let reached = *values.get(half.len() / 2)?;
             lowest = Some(lowest.map_or(reached, |other| other.min(reached)));
         }
         lowest
     }
 
-    /// How a vote stands: won when each half has a majority for it, lost when one can no longer get it.
+    /// Tallies an election. It is won with a majority in each voter set, and lost when one set can no longer give one.
     pub(crate) fn tally(&self, vote: impl Fn(MemberId) -> Option<bool>) -> Outcome {
         let mut outcome = Outcome::Won;
         for half in self.halves() {
@@ -126,8 +126,8 @@ mod tests {
             prop_assert_eq!(configuration.reached(|id| values[id.0 as usize]), naive);
         }
 
-        /// Against the definition: won by a quorum, lost when all who are silent would not make one. A configuration
-        /// has voters, joint or not.
+        /// Against the definition: won by a quorum, and lost if the missing votes could not complete one. A configuration
+        /// always has voters.
         #[test]
         fn tally_is_won_or_lost_when_nothing_can_change_it(
             voters in 1u8..128, outgoing in 0u8..128,
@@ -149,7 +149,7 @@ mod tests {
             prop_assert_eq!(configuration.tally(|id| votes.get(&id).copied()), naive);
         }
 
-        /// Two quorums of one configuration meet; so do one of a joint configuration and one of either half.
+        /// Any quorum of a joint configuration intersects any quorum of its new voters.
         #[test]
         fn quorums_meet(voters in 1u8..128, outgoing in 0u8..128, a in 0u8..128, b in 0u8..128) {
             let joint = Configuration { voters: set(voters), outgoing: set(outgoing), ..Configuration::default() };

@@ -1,4 +1,4 @@
-//! One group's core from outside: which module takes which input, and what can be seen.
+//! The public API of a Raft node: input dispatch, term handling and accessors.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ use crate::status::{Ignored, MemberProgress, Role};
 use crate::types::*;
 
 impl Raft {
-    /// Starts from what is on disk, as a follower that knows no leader. Entries after the applied index count as
-    /// uncommitted until a leader says otherwise. A single voter stands at the first tick: nobody else can.
+    /// Starts from the persisted state as a follower without a leader. Entries after the applied index count as
+    /// uncommitted until a leader says otherwise. A single voter campaigns at the first tick.
     pub fn new(config: Config, restored: Restored, now: Now) -> Result<Self, RestoreError> {
         config.validate()?;
         let applied = restored.snapshot.index;
         let recovered = recover(restored)?;
-        // The time is mixed in so that even a seed used twice does not repeat the marks of an earlier life.
+        // Mix in the time, so that even a reused seed does not repeat the request ids from before a restart.
         let mut rng = fastrand::Rng::with_seed(config.seed);
         let first_mark = (rng.u64(..) ^ (now.as_nanos() as u64).rotate_left(24)) >> 1;
         let mut raft = Self {
@@ -56,7 +56,7 @@ impl Raft {
         Ok(raft)
     }
 
-    /// Takes one input in. Answers to requests are added to `effects`; all else comes with [`Raft::flush`].
+    /// Handles one input. Replies to requests are added to `effects`; everything else comes from [`Raft::flush`].
     pub fn step(&mut self, input: Input, now: Now, effects: &mut Vec<Effect>) {
         self.pass(now);
         match input {
@@ -78,7 +78,7 @@ impl Raft {
                 assert!(index <= self.handed_out, "{index} was never handed out");
                 self.applied = self.applied.max(index);
             }
-            // What was not given to the disk yet must still be, and what was not applied is still needed.
+            // Unsubmitted entries must still be written, and unapplied ones are still needed.
             Input::Compact(index) => self
                 .log
                 .compact(index.min(self.applied).min(self.disk.handed())),
@@ -90,7 +90,7 @@ impl Raft {
         effects.append(&mut self.out);
     }
 
-    /// Ends a round: gives out one write, the messages, what is committed, for all that was taken in.
+    /// Ends a round: emits at most one write, the messages and the committed entries for all inputs since the last flush.
     pub fn flush(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.pass(now);
         if matches!(self.role, RoleState::Leader(_)) {
@@ -221,17 +221,17 @@ impl Raft {
         }
     }
 
-    /// A message of a later term. False when it is to be ignored.
+    /// Handles the higher term of a message. Returns false if the message must be ignored.
     fn raise_term(&mut self, from: MemberId, term: Term, body: &Body) -> bool {
         match body {
-            // Of a term that may never be.
+            // Pre-vote messages carry a term that may never start.
             Body::RequestVote { pre: true, .. }
             | Body::VoteReply {
                 pre: true,
                 granted: true,
             } => return true,
-            // Whoever hears a leader helps nobody to depose it, a member that was removed or cut off least of
-            // all; only the leader itself may say so (thesis, section 4.2.3).
+            // Within the leader lease, ignore vote requests, so that a removed or partitioned member cannot depose the
+            // leader. Only a leadership transfer overrides this (thesis, section 4.2.3).
             Body::RequestVote {
                 transfer: false, ..
             } if self.hears_leader() => {
@@ -250,8 +250,8 @@ impl Raft {
         true
     }
 
-    /// A message of an earlier term. Its sender must learn that terms have moved on, else a member that once stood
-    /// for election in vain, at a term above the leader's, would never again take what the leader sends.
+    /// Rejects a message with a lower term, so that its sender learns the current term. Otherwise a member whose failed
+    /// campaign raised its term above the leader's would never accept the leader's appends again.
     fn answer_outdated(&mut self, from: MemberId, body: &Body) {
         let reply = match *body {
             Body::RequestVote { pre, .. } => Body::VoteReply {
@@ -275,7 +275,7 @@ impl Raft {
         self.send(from, reply);
     }
 
-    /// Hands out what is committed, in batches.
+    /// Emits committed entries for apply, in batches.
     fn hand_out(&mut self, effects: &mut Vec<Effect>) {
         while self.handed_out < self.commit {
             let entries = self.log.slice(
@@ -308,19 +308,19 @@ impl Raft {
         let (start, last) = (self.log.start().index, self.log.last_index());
         assert!(
             start <= self.handed_out && self.applied <= self.handed_out,
-            "compaction follows application"
+            "only entries emitted for apply are compacted or applied"
         );
         assert!(
             self.handed_out <= self.commit && self.commit <= last,
-            "application follows commitment"
+            "only committed entries are applied"
         );
         assert!(
             self.disk.durable() <= last && self.disk.handed() == last,
-            "a flush gives all to the disk"
+            "a flush submits the whole log to the disk"
         );
         assert!(
             self.log.last().term <= self.vote.term,
-            "no entry is of a term to come"
+            "no entry has a term above the current one"
         );
     }
 
@@ -340,7 +340,7 @@ impl Raft {
     }
 }
 
-/// Indexes that sums can be made of.
+/// Whether the indexes in a message are small enough that arithmetic cannot overflow.
 fn body_is_sane(body: &Body) -> bool {
     match body {
         Body::Append {
@@ -358,14 +358,14 @@ fn body_is_sane(body: &Body) -> bool {
     }
 }
 
-/// What can be seen from outside.
+/// Accessors.
 impl Raft {
     /// This member.
     pub fn id(&self) -> MemberId {
         self.config.id
     }
 
-    /// What it does in its term.
+    /// The current role.
     pub fn role(&self) -> Role {
         match self.role {
             RoleState::Follower => Role::Follower,
@@ -375,7 +375,7 @@ impl Raft {
         }
     }
 
-    /// The latest term it has seen.
+    /// The current term.
     pub fn term(&self) -> Term {
         self.vote.term
     }
@@ -385,12 +385,12 @@ impl Raft {
         self.vote
     }
 
-    /// Who leads this term, when known; itself when it leads.
+    /// The leader of the current term, if known. May be this member.
     pub fn leader(&self) -> Option<MemberId> {
         self.leader
     }
 
-    /// Whether this member leads and has committed an entry of its term: then it knows all that is committed.
+    /// Whether this member leads and has committed an entry of its term, so that its commit index is up to date.
     pub fn is_ready(&self) -> bool {
         self.leader_state()
             .is_some_and(|leader| self.commit >= leader.first_index)
@@ -416,48 +416,48 @@ impl Raft {
         self.log.term(index)
     }
 
-    /// Up to here the log is durable on this member.
+    /// The last index that is durable on this member.
     pub fn durable(&self) -> Index {
         self.disk.durable()
     }
 
-    /// Up to here the log is known to be committed.
+    /// The commit index.
     pub fn commit(&self) -> Index {
         self.commit
     }
 
-    /// Up to here committed entries were handed out by [`Effect::Apply`].
+    /// The last index emitted in an [`Effect::Apply`].
     pub fn handed_out(&self) -> Index {
         self.handed_out
     }
 
-    /// Up to here the state machine has reported.
+    /// The applied index, as reported by the state machine.
     pub fn applied(&self) -> Index {
         self.applied
     }
 
-    /// Whether the state machine is so far behind that a follower takes no more in. Only what is committed counts: it
-    /// will be applied whatever others do, while what is not may need what follows to be committed at all.
+    /// Whether the apply backlog is so large that a follower stops accepting entries. Only committed entries count, because
+    /// uncommitted ones may need later entries in order to commit at all.
     pub fn is_full(&self) -> bool {
         self.log.bytes(self.applied, self.commit) > self.config.max_uncommitted_bytes as u64
     }
 
-    /// What the entries in memory weigh, in bytes.
+    /// The size of the in-memory log in bytes.
     pub fn bytes_held(&self) -> u64 {
         self.log.bytes_held()
     }
 
-    /// The configuration in force: the latest in the log, committed or not.
+    /// The current configuration: the latest in the log, committed or not.
     pub fn configuration(&self) -> &Configuration {
         self.configurations.in_force()
     }
 
-    /// The index of its entry.
+    /// The log index of the current configuration.
     pub fn configuration_index(&self) -> Index {
         self.configurations.index()
     }
 
-    /// Whether its entry is known to be committed.
+    /// Whether the current configuration is known to be committed.
     pub fn configuration_committed(&self) -> bool {
         self.configurations.index() <= self.commit
     }
@@ -477,12 +477,12 @@ impl Raft {
         self.configuration().voters.len() == 1 && !self.is_joint()
     }
 
-    /// To whom leadership is being handed over.
+    /// The target of the leadership transfer in progress.
     pub fn lead_transferee(&self) -> Option<MemberId> {
         self.transfer.as_ref().map(|transfer| transfer.to)
     }
 
-    /// What a leader knows of every other member; nothing when this member does not lead.
+    /// The leader's replication progress for every other member; empty on a non-leader.
     pub fn progress(&self) -> Vec<MemberProgress> {
         let Some(leader) = self.leader_state() else {
             return Vec::new();

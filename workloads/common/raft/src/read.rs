@@ -1,6 +1,6 @@
-//! Linearizable reads without a log entry (thesis, section 6.4): the leader notes its commit index, makes sure by a
-//! round of appends that it still leads, and lets the read be served once that index is applied. Followers ask
-//! their leader for such an index and serve the read themselves.
+//! ReadIndex: linearizable reads without a log entry (thesis, section 6.4). The leader records its commit index, confirms
+//! its leadership with a round of appends, and serves the read once that index is applied. Followers request a read index
+//! from the leader and serve the read themselves.
 
 use crate::io::{Effect, Refusal};
 use crate::planted::planted;
@@ -9,7 +9,7 @@ use crate::state::{Gate, Raft, RoleState};
 use crate::status::Ignored;
 use crate::types::*;
 
-/// How many reads (or followers' batches of reads) may wait here before the next is refused.
+/// Maximum number of pending reads. A follower's batch counts as one on the leader.
 const WAITING_MAX: usize = 100_000;
 
 impl Raft {
@@ -59,8 +59,8 @@ impl Raft {
         }
     }
 
-    /// Answers what a quorum has confirmed, then begins the next round. An index is good only once an entry of
-    /// this term is committed: before, this leader may not know all that was committed (thesis, section 6.4).
+    /// Completes the confirmed reads, then begins the next round. A round needs a committed entry of this term, because
+    /// until then the leader's commit index may be out of date (thesis, section 6.4).
     pub(crate) fn flush_reads(&mut self) {
         self.confirm_reads();
         let may_begin = self.is_ready() || planted!(ReadBeforeFirstCommit);
@@ -141,7 +141,7 @@ impl Raft {
         self.out.push(Effect::Refused { ticket, reason });
     }
 
-    /// This member leads no more.
+    /// Fails the pending reads of a leader that steps down.
     pub(crate) fn refuse_reads(&mut self, reads: LeaderReads) {
         let LeaderReads {
             arrived, under_way, ..
@@ -155,14 +155,14 @@ impl Raft {
         }
     }
 
-    /// Another leads than the one that was asked.
+    /// Fails the forwarded reads after a leader change.
     pub(crate) fn refuse_forwarded_reads(&mut self) {
         for ticket in self.forwarded.take_all() {
             self.refuse_read(ticket);
         }
     }
 
-    /// Questions and answers get lost.
+    /// Fails the forwarded reads that timed out, because the request or response may be lost.
     pub(crate) fn refuse_late_reads(&mut self) {
         for ticket in self.forwarded.take_late(self.now) {
             self.refuse_read(ticket);

@@ -1,15 +1,15 @@
-//! Who waits for a read, at a leader and at a follower (thesis, section 6.4).
+//! Queues of pending ReadIndex requests on the leader and on a follower (thesis, section 6.4).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::planted::planted;
 use crate::types::*;
 
-/// Who waits for a read index.
+/// The origin of a ReadIndex request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reader {
     Here(Ticket),
-    /// A follower, and its mark.
+    /// A follower and its request id.
     There(MemberId, Ticket),
 }
 
@@ -21,8 +21,7 @@ pub(crate) struct Round {
     pub(crate) readers: Vec<Reader>,
 }
 
-/// A leader's reads. One round is under way at a time: all that comes meanwhile shares the next, so that the cost
-/// of a round is spread over more reads the busier the leader is.
+/// A leader's pending reads. One round is in flight at a time and later reads share the next, so batches grow with load.
 #[derive(Default)]
 pub(crate) struct LeaderReads {
     pub(crate) round: u64,
@@ -45,8 +44,7 @@ impl LeaderReads {
                 .sum::<usize>()
     }
 
-    /// A read that arrives now may only join a round that begins later: an echo of a round under way says that
-    /// this member led before the read came, not since.
+    /// Queues a read for the next round. The round in flight only proves leadership from before the read arrived.
     pub(crate) fn add(&mut self, reader: Reader) {
         match self.under_way.back_mut() {
             Some(round) if planted!(ReadJoinsOldRound) => round.readers.push(reader),
@@ -84,17 +82,17 @@ impl LeaderReads {
     }
 }
 
-/// Reads of a follower that its leader is asked about.
+/// A batch of reads that a follower forwarded to the leader.
 pub(crate) struct Asked {
     pub(crate) tickets: Vec<Ticket>,
     pub(crate) deadline: Now,
 }
 
-/// A follower's reads: those of one round share one question.
+/// A follower's pending reads. All reads of one round share one ReadIndex request.
 pub(crate) struct ForwardedReads {
     pub(crate) arrived: Vec<Ticket>,
     pub(crate) asked: BTreeMap<Ticket, Asked>,
-    /// Marks the next question. Never one that an earlier life of this member may have used.
+    /// The id of the next request. It never repeats an id from before a restart.
     pub(crate) next_mark: Ticket,
 }
 
@@ -107,7 +105,7 @@ impl ForwardedReads {
         }
     }
 
-    /// When the oldest question is given up.
+    /// When the oldest request times out.
     pub(crate) fn deadline(&self) -> Option<Now> {
         self.asked.values().next().map(|asked| asked.deadline)
     }

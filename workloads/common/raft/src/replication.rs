@@ -1,4 +1,4 @@
-//! Replication, the leader's side: what is sent to whom, what is acknowledged, what is committed (paper, sections
+//! Log replication on the leader: sends appends, tracks acknowledgements and advances the commit index (paper, sections
 //! 5.3 and 5.4.2; thesis, section 10.2.1 for the leader's own disk).
 
 use crate::io::Effect;
@@ -9,7 +9,7 @@ use crate::state::{Gate, Raft, RoleState};
 use crate::status::Ignored;
 use crate::types::*;
 
-/// What every append of a round carries.
+/// The values shared by all appends of a round.
 struct Context<'a> {
     log: &'a Log,
     commit: Index,
@@ -74,8 +74,8 @@ impl Raft {
         }
     }
 
-    /// Commits what a quorum holds durably, if it is of this term: an entry of an earlier term that a quorum
-    /// holds may still be overwritten (paper, section 5.4.2 and figure 8).
+    /// Commits the highest index that a quorum holds durably, if its entry is of this term. An entry of an earlier term
+    /// may still be overwritten even if a quorum holds it (paper, section 5.4.2 and figure 8).
     pub(crate) fn advance_commit(&mut self) {
         let reached = self
             .configurations
@@ -112,7 +112,7 @@ impl Raft {
             .map_or(0, |progress| progress.matched)
     }
 
-    /// When a member was heard last; this one is heard always.
+    /// When a member last responded; now for this member itself.
     pub(crate) fn heard(&self, id: MemberId) -> Option<Now> {
         if id == self.config.id {
             return Some(self.now);
@@ -127,7 +127,7 @@ impl Raft {
             .is_some_and(|heard| self.now < heard + self.config.election_timeout)
     }
 
-    /// The voter other than this member that holds most and was heard.
+    /// The other active voter with the highest match index.
     pub(crate) fn best_voter(&self) -> Option<MemberId> {
         let voters = self.configuration().voters.iter().copied();
         voters
@@ -135,7 +135,7 @@ impl Raft {
             .max_by_key(|id| (self.matched(*id), *id))
     }
 
-    /// Sends every member what is new for it.
+    /// Sends each follower its new entries or a due heartbeat, and requests snapshots where needed.
     pub(crate) fn replicate(&mut self) {
         let RoleState::Leader(leader) = &mut self.role else {
             return;
@@ -179,14 +179,14 @@ impl Raft {
         }
     }
 
-    /// The transport lost messages: what was sent optimistically may not have come.
+    /// Falls back to probing, because pipelined appends may have been lost.
     pub(crate) fn on_unreachable(&mut self, member: MemberId) {
         if let RoleState::Leader(leader) = &mut self.role
             && let Some(progress) = leader.progress.get_mut(&member)
             && progress.state == State::Replicate
         {
             progress.probe(progress.matched + 1);
-            // The next heartbeat asks: there may be no connection yet.
+            // Probe with the next heartbeat, because there may be no connection yet.
             progress.state = State::Probe { waiting: true };
         }
     }
@@ -215,7 +215,7 @@ impl Raft {
         }
     }
 
-    /// A message of this term that rests on nothing.
+    /// Sends a message of the current term that waits for no write.
     pub(crate) fn send(&mut self, to: MemberId, body: Body) {
         self.send_message(
             to,
@@ -229,7 +229,7 @@ impl Raft {
 }
 
 impl Context<'_> {
-    /// Sends one member what its state allows; `beat` when it must hear something in any case.
+    /// Sends the appends that the follower's state allows. With `force_heartbeat`, sends at least an empty one.
     fn feed(&self, progress: &mut Progress, beat: bool, send: &mut impl FnMut(Body)) {
         let mut silent = true;
         let known = progress.next > self.log.start().index;
@@ -254,8 +254,8 @@ impl Context<'_> {
         }
     }
 
-    /// One append from `next` on; with `max_bytes` 0 an empty one. A member whose `prev` the log no longer has
-    /// is sent one that begins before the first entry: it agrees with every log, and is answered all the same.
+    /// Sends one append from `next`, empty if `max_bytes` is 0. If the previous entry is compacted, `prev_index` is 0,
+    /// which matches every log and still gets a response.
     fn send_from(&self, progress: &mut Progress, max_bytes: usize, send: &mut impl FnMut(Body)) {
         let compares = !matches!(progress.state, State::Snapshot { .. });
         let previous = progress.next - 1;

@@ -1,4 +1,4 @@
-//! What a member finds on its disk when it starts, and what it makes of it.
+//! Recovery of a Raft node from its persisted vote, log and applied state.
 
 use crate::config::ConfigError;
 use crate::configurations::Configurations;
@@ -7,8 +7,7 @@ use crate::io::LogStart;
 use crate::log::Log;
 use crate::types::*;
 
-/// What is on disk. An empty disk is `Restored::default()`: a member without a configuration, which waits for a
-/// leader.
+/// The persisted state. `Restored::default()` is an empty disk: a member without a configuration that waits for a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restored {
     /// The last durable vote.
@@ -17,53 +16,53 @@ pub struct Restored {
     pub log_start: Position,
     /// The log, consecutive from `log_start.index + 1` on.
     pub entries: Vec<Entry>,
-    /// Where the applied state stands: everything up to its index is in the state, durably.
+    /// The position up to which the state is durably applied.
     pub snapshot: SnapshotMeta,
 }
 
 /// Why a member cannot start from what is on its disk.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// Entries between the state and the log are missing: one of them is not of this disk.
+    /// Entries between the applied state and the log are missing, so they do not belong to the same disk.
     #[error(
         "the log begins after index {log_start}, but the state has applied only {applied}: entries are lost"
     )]
     Gap {
-        /// Where the log begins.
+        /// The log start.
         log_start: Index,
-        /// Where the state ends.
+        /// The applied index.
         applied: Index,
     },
     /// The entries are not consecutive.
     #[error("the log holds index {found} where {expected} should stand")]
     Hole {
-        /// What should come.
+        /// The expected index.
         expected: Index,
-        /// What came.
+        /// The index found.
         found: Index,
     },
-    /// Terms never fall along a log.
+    /// An entry has a lower term than its predecessor.
     #[error("term {term} at index {index} is lower than the one before")]
     TermFalls {
-        /// Where.
+        /// The entry's index.
         index: Index,
-        /// The term there.
+        /// The entry's term.
         term: Term,
     },
     /// Index 0 stands for the empty log and has no term; terms begin at 1.
     #[error("index {index} cannot have term {term}")]
     Impossible {
-        /// Where.
+        /// The invalid position's index.
         index: Index,
-        /// The term there.
+        /// The invalid position's term.
         term: Term,
     },
-    /// The configuration of the core is wrong.
+    /// The [`crate::Config`] is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
 }
 
-/// What a member starts with.
+/// The recovered state.
 pub(crate) struct Recovered {
     pub(crate) log: Log,
     pub(crate) disk: Disk,
@@ -71,9 +70,9 @@ pub(crate) struct Recovered {
     pub(crate) configurations: Configurations,
 }
 
-/// Makes a consistent whole of what was durable at a crash. State, log and vote become durable at different times,
-/// so the state may be ahead of the log (a committed entry is applied when a quorum has it, which need not include
-/// this member's disk), and the log may still hold what was overwritten.
+/// Reconciles the state, log and vote, which become durable at different times. The state may be ahead of the log,
+/// because an entry is applied once any quorum has it, which need not include this disk. The log may also still hold
+/// overwritten entries.
 pub(crate) fn recover(restored: Restored) -> Result<Recovered, RestoreError> {
     let Restored {
         vote,
@@ -93,8 +92,8 @@ pub(crate) fn recover(restored: Restored) -> Result<Recovered, RestoreError> {
     }
     let log = read(log_start, entries)?;
     let term = vote.term.max(log.last().term).max(applied.term);
-    // Entries follow their term to the disk and a vote waits for its own, so in a term that is known by its
-    // entries alone nothing was voted.
+    // Entries are written after their term, and a vote is sent only once durable. So this member cast no vote in a term
+    // that is known only from entries.
     let raised = term > vote.term;
     let vote = if raised {
         Vote {
@@ -109,7 +108,7 @@ pub(crate) fn recover(restored: Restored) -> Result<Recovered, RestoreError> {
         let disk = Disk::new(log.last_index());
         (log, disk)
     } else {
-        // Overwritten in memory before the crash, or never written: nothing in it was promised to anybody.
+        // The log was overwritten in memory before the crash, or never written. Nothing in it was promised to a leader.
         let mut disk = Disk::new(applied.index);
         disk.reset(LogStart {
             index: applied.index,

@@ -1,4 +1,4 @@
-//! What one group's core is made of; the other modules say what becomes of it.
+//! The state of a Raft node. The other modules implement its behaviour.
 
 use std::collections::BTreeMap;
 
@@ -12,17 +12,15 @@ use crate::readers::{ForwardedReads, LeaderReads};
 use crate::status::{Ignored, Role};
 use crate::types::*;
 
-/// Terms and indexes of peers beyond this are taken as damage, so that no sum can overflow.
+/// Larger terms and indexes from peers are treated as corrupt, so that arithmetic cannot overflow.
 pub(crate) const LIMIT: u64 = 1 << 62;
 
-/// The consensus core of one group, as one state machine.
+/// A Raft node of one group, as a sans-io state machine.
 ///
-/// The shell takes in what is at hand with [`Raft::step`], as much of it as there is, and ends the round with
-/// [`Raft::flush`]. `step` gives out only what needs no disk and no network: answers to requests. `flush` gives
-/// out, for everything taken in since the last one, at most one [`Effect::Write`], then the messages, then what
-/// is committed. So proposals that come together share one write, one append per member and one acknowledgement.
-/// Without `flush` nothing is written, sent or committed; before [`Raft::deadline`] it may come as late as the
-/// shell likes.
+/// The caller passes all available inputs to [`Raft::step`] and ends the round with [`Raft::flush`]. `step` emits only
+/// replies to requests, which need no disk or network. `flush` emits at most one [`Effect::Write`], then the messages,
+/// then the committed entries. Proposals in the same round therefore share one write, one append per follower and one
+/// acknowledgement. Nothing is written, sent or committed without `flush`, which may be delayed until [`Raft::deadline`].
 pub struct Raft {
     pub(crate) config: Config,
     pub(crate) now: Now,
@@ -31,7 +29,7 @@ pub struct Raft {
     pub(crate) log: Log,
     pub(crate) disk: Disk,
     pub(crate) configurations: Configurations,
-    /// Committed, handed out by [`Effect::Apply`], reported by [`Input::Applied`]: each at most the one before.
+    /// Invariant: `applied` (from [`Input::Applied`]) <= `applying` (emitted by [`Effect::Apply`]) <= `commit`.
     pub(crate) commit: Index,
     pub(crate) handed_out: Index,
     pub(crate) applied: Index,
@@ -41,15 +39,15 @@ pub struct Raft {
     pub(crate) leader_heard: Now,
     pub(crate) tenure: Tenure,
     pub(crate) election_deadline: Now,
-    /// This member lets others stand first.
+    /// This member is degraded and lets others campaign first.
     pub(crate) stands_last: bool,
-    /// How many elections it has left to others since it heard a leader.
+    /// The number of campaigns skipped since it last heard a leader.
     pub(crate) left_to_others: u32,
     pub(crate) forwarded: ForwardedReads,
     pub(crate) transfer: Option<Transfer>,
     /// The acknowledgement that this round will send.
     pub(crate) ack: Option<Ack>,
-    /// The latest read round echoed in this term.
+    /// The latest read round acknowledged in this term.
     pub(crate) echoed: u64,
     /// Messages that wait for the end of the round.
     pub(crate) outbox: Vec<(MemberId, Message, Gate)>,
@@ -59,26 +57,25 @@ pub struct Raft {
     pub(crate) reported: Reported,
 }
 
-/// What a member has seen of the group's leaders.
+/// Measures for how long the group has had a leader.
 #[derive(Debug, Default)]
 pub(crate) struct Tenure {
-    /// For how long the group was led since the last command that this member has in its log: never more than has passed
-    /// since that command was made.
+    /// Leader time since the last command in this member's log. Never more than the real time since that command.
     pub(crate) since_command: Now,
-    /// Whose append was heard last, and when.
+    /// Term, sender and arrival time of the last append.
     pub(crate) heard: Option<(Term, MemberId, Now)>,
 }
 
-/// What a message rests on.
+/// What must be durable before a message is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Gate {
     /// Nothing.
     None,
-    /// Everything given to the disk so far, this round's write included.
+    /// All writes so far, including this round's.
     AllWritten,
 }
 
-/// The answers that a candidate has got.
+/// The vote responses that a candidate has received.
 pub(crate) type Votes = BTreeMap<MemberId, bool>;
 
 pub(crate) enum RoleState {
@@ -88,13 +85,13 @@ pub(crate) enum RoleState {
     Leader(Box<Leader>),
 }
 
-/// What a leader knows, of this term alone.
+/// A leader's volatile state for one term.
 pub(crate) struct Leader {
     pub(crate) progress: BTreeMap<MemberId, Progress>,
     /// The first entry of its term.
     pub(crate) first_index: Index,
     pub(crate) next_heartbeat: Now,
-    /// For how long the group was led since the last command before its term.
+    /// Leader time since the last command before this term.
     pub(crate) led: Now,
     pub(crate) heartbeat_due: bool,
     pub(crate) reads: LeaderReads,
@@ -114,7 +111,7 @@ impl Leader {
     }
 }
 
-/// What [`Effect::Changed`] tells of.
+/// The values whose change triggers [`Effect::Changed`].
 #[derive(Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Reported {
     pub(crate) role: Option<Role>,
@@ -131,15 +128,14 @@ pub(crate) struct Ack {
     /// The log agrees with the leader's up to here.
     pub(crate) matched: Index,
     pub(crate) round: u64,
-    /// A heartbeat is among what is answered: the leader hears this member even while its disk is slow.
+    /// The round included a heartbeat, so a response is sent at once even if the disk is slow.
     pub(crate) prompt: bool,
 }
 
-/// A transfer that somebody waits for.
+/// A leadership transfer in progress.
 pub(crate) struct Transfer {
     pub(crate) ticket: Ticket,
     pub(crate) to: MemberId,
     pub(crate) deadline: Now,
-    /// The successor was told to stand.
     pub(crate) told: bool,
 }

@@ -1,21 +1,21 @@
-//! What can be seen of the core from outside.
+//! Status types of a Raft node: role, follower progress and reasons for ignoring a message.
 
 use crate::types::*;
 
-/// What a member does in its term (paper, figure 4; thesis, section 9.6).
+/// A member's role in its term (paper, figure 4; thesis, section 9.6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// Follows, or waits for a leader; learners always.
+    /// Follows a leader or waits for one. Learners always have this role.
     Follower,
-    /// Asks whether it would be elected.
+    /// Runs a pre-vote.
     PreCandidate,
-    /// Stands for election.
+    /// Runs an election.
     Candidate,
-    /// Leads.
+    /// Leads the term.
     Leader,
 }
 
-/// What the leader knows of another member.
+/// The leader's replication progress for another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemberProgress {
     /// The member.
@@ -24,20 +24,20 @@ pub struct MemberProgress {
     pub matched: Index,
     /// Within [`crate::Config::lag_bound`] entries of the leader's last.
     pub caught_up: bool,
-    /// Heard within an election timeout.
+    /// Responded within an election timeout.
     pub active: bool,
-    /// It needs what the log no longer has, or is being sent a snapshot.
+    /// It needs compacted entries, or is being sent a snapshot.
     pub needs_snapshot: bool,
 }
 
-/// Why a message was ignored. Nothing that a peer sends may stop this member; what cannot be used is counted.
+/// Why a message was ignored. No peer message may stop this member, so unusable ones are only counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ignored {
-    /// Of an earlier term, or an answer to what is no longer asked.
+    /// A message of an earlier term, or a response to an obsolete request.
     Stale,
-    /// A vote was asked for while a leader is heard (thesis, section 4.2.3).
+    /// A vote request within the leader lease (thesis, section 4.2.3).
     LeaderHeard,
-    /// From somebody who is not a member, where only a member's word counts.
+    /// A message from a non-member that only members may send.
     NotMember,
     /// Not for a member in this role.
     WrongRole,

@@ -1,16 +1,16 @@
-//! For how long a group was led: the measure of time that is sound to put into the log, since no clock's setting and
-//! no difference between clocks is in it.
+//! The leader clock: for how long the group has had a leader. It is safe to store in the log, because it depends on no
+//! wall clock and on no offset between clocks.
 //!
-//! A leader's time goes into the log with its commands. What passed after the last of them would be lost with the leader,
-//! and in a group in which nobody writes every new leader would begin at nought. So every member counts it too, while it
-//! hears the leader of a term: a new leader goes on from there.
+//! The leader stamps its commands with this time. Time after the last command would be lost on failover, so in an idle
+//! group each new leader would restart at zero. Followers therefore count it too while they hear the leader, and a new
+//! leader continues from its own count.
 
 use crate::state::{Raft, RoleState};
 use crate::types::{MemberId, Now, Payload};
 
 impl Raft {
-    /// Time passes. A leader that was stopped, or whose clock jumped, has not led all the while: without hearing a
-    /// majority it leads for no longer than an election timeout.
+    /// Advances the clock. A pause or clock jump counts as at most one election timeout, because a leader cannot last
+    /// longer without hearing a quorum.
     pub(crate) fn pass(&mut self, now: Now) {
         let passed = now.saturating_sub(self.now);
         let passed = passed.min(self.config.election_timeout);
@@ -21,7 +21,7 @@ impl Raft {
         self.now = self.now.max(now);
     }
 
-    /// The leader of this term was heard. Between two appends of one leader the term had no other.
+    /// Counts the time since the previous append if it came from the same leader in the same term.
     pub(crate) fn count_leader(&mut self, from: MemberId) {
         let term = self.vote.term;
         if let Some((heard, leader, at)) = self.tenure.heard
@@ -33,25 +33,25 @@ impl Raft {
         self.tenure.heard = Some((term, from, self.now));
     }
 
-    /// An entry came into the log: the time in a command counts from now on.
+    /// Restarts the count when a command is appended, because the command carries the time so far.
     pub(crate) fn count_from(&mut self, payload: &Payload) {
         if matches!(payload, Payload::Command(_)) {
             self.tenure.since_command = Now::ZERO;
         }
     }
 
-    /// The state is another: which commands it holds is not known.
+    /// Restarts the count after a snapshot install, because the snapshot's last command is unknown.
     pub(crate) fn count_anew(&mut self) {
         self.tenure.since_command = Now::ZERO;
     }
 
-    /// With what a new leader begins.
+    /// The leader time that a new leader starts with.
     pub(crate) fn led_before(&self) -> Now {
         self.tenure.since_command
     }
 
-    /// For how long the group was led since the last command before this leader's term, by `now`; `None` when this member
-    /// does not lead. Never more than has passed since that command.
+    /// The leader time at `now`, counted from the last command before this leader's term; `None` on a non-leader. Never
+    /// more than the real time since that command.
     pub fn led(&self, now: Now) -> Option<Now> {
         let passed = now.saturating_sub(self.now);
         self.leader_state()
@@ -91,7 +91,7 @@ mod tests {
         raft.step(Input::Written(1), start, &mut effects);
         assert_eq!(raft.led(start), Some(Duration::ZERO));
         let passed = Duration::from_millis(300);
-        assert_eq!(raft.led(start + passed), Some(passed), "before it is told");
+        assert_eq!(raft.led(start + passed), Some(passed), "before the next tick");
         raft.step(Input::Tick, start + passed, &mut effects);
         assert_eq!(raft.led(start + passed), Some(passed));
         assert_eq!(raft.led(start), Some(passed), "it never goes back");

@@ -1,5 +1,5 @@
-//! Handing leadership over (thesis, section 3.10): no new proposals, the successor catches up, then it stands at
-//! once, past pre-vote and past the voters' shield. Bounded by one election timeout.
+//! Leadership transfer (thesis, section 3.10). The leader stops accepting proposals and catches the transferee up. The
+//! transferee then campaigns at once, bypassing pre-vote and the leader lease. A transfer lasts at most one election timeout.
 
 use crate::io::{Effect, Handover, Refusal};
 use crate::state::{Raft, Transfer};
@@ -49,7 +49,7 @@ impl Raft {
         Ok(to)
     }
 
-    /// The successor stands as soon as it holds everything: its log then wins against any other.
+    /// Sends `TimeoutNow` once the transferee holds the whole log, which makes its log as up to date as any other.
     pub(crate) fn flush_transfer(&mut self) {
         let Some(transfer) = self.transfer.as_ref().filter(|transfer| !transfer.told) else {
             return;
@@ -71,14 +71,14 @@ impl Raft {
         self.stand(true);
     }
 
-    /// Another leads now, or this member does again in a later term.
+    /// Ends the transfer when a leader is known: another member, or this one in a later term.
     pub(crate) fn transfer_sees_leader(&mut self) {
         if self.leader.is_some() {
             self.end_transfer();
         }
     }
 
-    /// The time is over: a leader that still leads takes proposals again.
+    /// Ends a transfer that timed out. A member that is still the leader accepts proposals again.
     pub(crate) fn expire_transfer(&mut self) {
         if self
             .transfer

@@ -1,4 +1,4 @@
-//! The vocabulary of the protocol: entries, configurations, votes, messages.
+//! Raft protocol types: entries, configurations, votes and messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-/// Time since an arbitrary origin, never going back; the caller's clock, never our own.
+/// Monotonic time since an arbitrary origin, always supplied by the caller.
 pub type Now = Duration;
 /// A term; 0 before the first election.
 pub type Term = u64;
 /// A log index; the first entry is 1.
 pub type Index = u64;
 
-/// The identity of a member: drawn at random when its disk was first opened, never the ordinal, never used twice.
+/// A member's identity, generated at random when its disk is first opened. It is never the pod ordinal and never reused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId(pub u64);
 
@@ -32,26 +32,26 @@ impl fmt::Debug for MemberId {
 /// One entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Its place in the log.
+    /// The log index.
     pub index: Index,
-    /// The term of the leader that made it.
+    /// The term of the leader that created it.
     pub term: Term,
-    /// What it holds.
+    /// The content.
     pub payload: Payload,
 }
 
-/// What an entry holds.
+/// The content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Payload {
-    /// A leader's first entry of its term (paper, section 8).
+    /// The no-op entry with which a leader starts its term (paper, section 8).
     Empty,
     /// A command of the state machine, opaque to consensus.
     Command(Bytes),
-    /// A configuration, in force as soon as it is in the log (paper, section 6).
+    /// A configuration, which takes effect as soon as it is in the log (paper, section 6).
     Configuration(Configuration),
 }
 
-/// Who belongs to the group. Joint while `outgoing` is not empty: then a majority of `voters` and one of
+/// The group's membership. Joint while `outgoing` is not empty: then a majority of `voters` and one of
 /// `outgoing` must agree (paper, section 6).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Configuration {
@@ -59,13 +59,13 @@ pub struct Configuration {
     pub voters: BTreeSet<MemberId>,
     /// The old half of a joint configuration, else empty.
     pub outgoing: BTreeSet<MemberId>,
-    /// Members that take entries and do not vote.
+    /// Members that replicate the log but do not vote.
     pub learners: BTreeSet<MemberId>,
     /// Name and address of everyone above.
     pub contacts: BTreeMap<MemberId, Contact>,
 }
 
-/// How to find a member; consensus carries it and looks at nothing in it.
+/// A member's name and address. Raft replicates it but does not interpret it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contact {
     /// The member's name (its pod's).
@@ -74,7 +74,7 @@ pub struct Contact {
     pub address: String,
 }
 
-/// A place in a log: an index and the term of the entry there.
+/// A log position: an index and the term of its entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     /// The index.
@@ -83,7 +83,7 @@ pub struct Position {
     pub term: Term,
 }
 
-/// What must never be forgotten (paper, figure 2): the term and whom this member voted for in it.
+/// The persistent vote state (paper, figure 2): the current term and the vote cast in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vote {
     /// The latest term this member has seen.
@@ -92,22 +92,22 @@ pub struct Vote {
     pub voted_for: Option<MemberId>,
 }
 
-/// Where a snapshot stands: everything up to `index` is in the state.
+/// Snapshot metadata. The state includes all entries up to `index`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotMeta {
     /// The last index it covers.
     pub index: Index,
     /// The term of the entry at that index.
     pub term: Term,
-    /// The configuration in force at that index (the latest applied at or before it; joint too).
+    /// The latest configuration at or before that index, which may be joint.
     pub configuration: Configuration,
     /// The index of the entry that holds `configuration`.
     pub configuration_index: Index,
 }
 
-/// Numbers the writes that a group asks for, in order, from 1.
+/// The sequence number of a write, starting at 1.
 pub type WriteId = u64;
-/// The caller's mark on a request, handed back with the answer.
+/// The caller's request id, returned with the reply.
 pub type Ticket = u64;
 
 /// A protocol message. Every message carries the sender's term (in [`Message::term`]).
@@ -115,32 +115,32 @@ pub type Ticket = u64;
 pub struct Message {
     /// The sender's term; of a pre-vote request and of its grant, the term that the candidate would have.
     pub term: Term,
-    /// What it says.
+    /// The payload.
     pub body: Body,
 }
 
-/// What a message says.
+/// The payload of a [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body {
-    /// Asks for a vote (paper, section 5.2); with `pre`, whether one would be given (thesis, section 9.6).
+    /// RequestVote (paper, section 5.2), or with `pre` a pre-vote request (thesis, section 9.6).
     RequestVote {
-        /// A question only: nothing is recorded.
+        /// True for a pre-vote, which changes no state.
         pre: bool,
         /// The candidate's last index.
         last_index: Index,
         /// The term of the candidate's last entry.
         last_term: Term,
-        /// Sent on the leader's own word (TimeoutNow): voters do not shield the leader (thesis, section 4.2.3).
+        /// Sent after `TimeoutNow`, so voters ignore the leader lease (thesis, section 4.2.3).
         transfer: bool,
     },
-    /// Answers it.
+    /// The response to `RequestVote`.
     VoteReply {
-        /// As asked.
+        /// True if it answers a pre-vote.
         pre: bool,
         /// Whether the vote is given.
         granted: bool,
     },
-    /// Entries, or none as a heartbeat (paper, section 5.3).
+    /// AppendEntries, which is a heartbeat if it has no entries (paper, section 5.3).
     Append {
         /// The index before the first entry.
         prev_index: Index,
@@ -152,38 +152,38 @@ pub enum Body {
         commit: Index,
         /// The latest read round, to be echoed; 0 when none (thesis, section 6.4).
         round: u64,
-        /// Up to here the receiver has acknowledged the leader's log in this term: where it disagrees now, its disk has
-        /// lost what others count on.
+        /// The receiver's match index in this term. A conflict at or below it means that the receiver's disk lost
+        /// acknowledged entries.
         acknowledged: Index,
     },
-    /// Answers it.
+    /// The response to `Append`.
     AppendReply {
-        /// `Ok(match index)` when `prev` matched, else where to go on looking.
+        /// The match index if `prev` matched, and otherwise a conflict hint.
         result: Result<Index, Conflict>,
         /// The round echoed: the sender still follows this leader.
         round: u64,
     },
-    /// Tells the most caught-up voter to stand at once (thesis, section 3.10).
+    /// Tells the transferee to campaign at once (thesis, section 3.10).
     TimeoutNow,
     /// A follower asks for an index at which its reads are linearizable.
     ReadIndex {
-        /// The follower's mark.
+        /// The follower's request id.
         ticket: Ticket,
     },
-    /// Answers it; `None` when the receiver cannot lead reads now.
+    /// The response to `ReadIndex`.
     ReadIndexReply {
-        /// As asked.
+        /// The request id.
         ticket: Ticket,
-        /// Serve once this index is applied.
+        /// Serve once this index is applied; `None` if the request was refused.
         index: Option<Index>,
     },
 }
 
-/// Where a follower's log departs from the leader's, so that a whole term is skipped at a time
+/// A hint at where a follower's log diverges, which lets the leader skip a whole term at a time
 /// (paper, end of section 5.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// The `prev_index` that did not match: a late answer is told from a current one by it.
+    /// The `prev_index` that did not match. The leader uses it to detect stale responses.
     pub rejected: Index,
     /// The highest index at which the logs may still agree.
     pub hint_index: Index,

@@ -1,4 +1,4 @@
-//! Whatever a peer says, a member goes on: messages that cannot be are ignored and counted, never panicked on.
+//! Fuzzes a member with arbitrary peer messages. Invalid ones must be ignored and counted, and never cause a panic.
 #![allow(clippy::unwrap_used)]
 
 mod support;
@@ -74,7 +74,7 @@ fn message(rng: &mut fastrand::Rng, raft: &Raft) -> Message {
     Message { term, body }
 }
 
-/// Often one that would fit, so that what follows the first checks is reached.
+/// A random append that is often valid, so that the code behind the first checks is reached.
 fn append(rng: &mut fastrand::Rng, raft: &Raft) -> Body {
     let prev_index = if rng.bool() {
         rng.u64(0..=raft.last_index())

@@ -1,4 +1,4 @@
-//! What RocksDB's errors mean to the caller.
+//! Maps RocksDB errors to [`StateError`].
 
 use std::io;
 use std::path::Path;
@@ -13,10 +13,10 @@ pub(crate) fn state_error(error: Error) -> StateError {
     }
 }
 
-/// An error of opening adds what to do about the commonest mistake: two processes on one folder.
+/// Maps an error from opening the store, with advice for the most common mistake: two processes on one directory.
 pub(crate) fn open_error(path: &Path, error: Error) -> StateError {
     let message = error.to_string();
-    // RocksDB has no kind of its own for it; both texts end in the path of its LOCK file (env/io_posix.cc).
+    // RocksDB has no error kind for this. Both messages end with the path of its LOCK file (env/io_posix.cc).
     let locked =
         message.contains("While lock file") || message.contains("lock hold by current process");
     if locked {
@@ -26,7 +26,7 @@ pub(crate) fn open_error(path: &Path, error: Error) -> StateError {
         );
         return StateError::Io(io::Error::new(io::ErrorKind::WouldBlock, why));
     }
-    // Files that the manifest names and that are gone are damage, not a passing error.
+    // A missing file that the manifest lists is corruption, not a transient error.
     if error.kind() == ErrorKind::IOError
         && message.contains("No such file")
         && path.join("CURRENT").exists()

@@ -1,8 +1,8 @@
 //! The state store on RocksDB.
 //!
-//! One column family and no write-ahead log: the group's own log is the log. A batch goes into one memtable as a
-//! whole, memtables reach the disk whole and in order, and a table file counts only once RocksDB's manifest, synced,
-//! names it; so a crash keeps a prefix of the batches, which is what [`StateStore`] asks for.
+//! It uses one column family and disables RocksDB's WAL, because the Raft log serves that purpose. A batch goes into one
+//! memtable, memtables are flushed whole and in order, and an SST file counts only once the synced manifest lists it.
+//! A crash therefore keeps a prefix of the batches, as [`StateStore`] requires.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod error;
@@ -21,20 +21,20 @@ use rocksdb::{DB, DBRawIterator, FlushOptions, ReadOptions, Snapshot, WriteBatch
 use error::state_error;
 pub use options::RocksOptions;
 
-/// After so many deletions a memtable goes to the disk, full or not: in memory nothing takes them away, and every scan
-/// passes over each of them.
+/// The memtable is flushed after this many deletions, even if it is not full. Tombstones are never compacted in memory,
+/// and every scan has to skip them.
 const MAX_DELETIONS: usize = 8192;
 
-/// A store in a folder of its own.
+/// A RocksDB state store in its own directory.
 pub struct RocksStore {
     db: Arc<DB>,
     unlogged: WriteOptions,
-    /// Deletions since the last flush, about.
+    /// Approximate number of deletions since the last flush.
     deletions: AtomicUsize,
 }
 
 impl RocksStore {
-    /// Opens the store in a folder, or makes it. Only one process (and in it one store) can have it open.
+    /// Opens or creates the store. Only one instance in one process can have it open.
     pub fn open(path: &Path, options: &RocksOptions) -> Result<Self, StateError> {
         let db = DB::open(&options.to_rocksdb(), path)
             .map_err(|error| error::open_error(path, error))?;
@@ -47,7 +47,7 @@ impl RocksStore {
         })
     }
 
-    /// Bytes that memtables, block cache and table readers hold, as far as RocksDB says.
+    /// Bytes used by memtables, the block cache and table readers, as reported by RocksDB.
     pub fn memory(&self) -> u64 {
         use rocksdb::properties::{
             BLOCK_CACHE_USAGE, CUR_SIZE_ALL_MEM_TABLES, ESTIMATE_TABLE_READERS_MEM,
@@ -128,7 +128,7 @@ impl Read for RocksStore {
 }
 
 self_cell::self_cell!(
-    /// A snapshot together with the store that it is of.
+    /// A RocksDB snapshot together with the database that it borrows.
     struct View {
         owner: Arc<DB>,
         #[covariant]
@@ -160,7 +160,7 @@ impl Read for View {
     }
 }
 
-/// Checksums are verified on every read: that is the default, said here because the design rests on it.
+/// Read options for a scan up to `end`. Checksum verification is the default, but is set explicitly because we rely on it.
 fn up_to(end: &[u8]) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_verify_checksums(true);

@@ -1,14 +1,14 @@
-//! How the store uses memory and files.
+//! RocksDB tuning: memory limits, table format and compaction.
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, LruCacheOptions, Options,
 };
 
-/// The cache's shards, as a power of two. Each has its part of the bytes: with RocksDB's own 64 a shard is smaller than
-/// the index of a table, which is then read from disk for every key.
+/// Log2 of the number of block cache shards. With RocksDB's default of 64, a shard is smaller than a table's index, which
+/// is then read from disk for every key.
 const CACHE_SHARD_BITS: i32 = 2;
-/// A table is compacted when so many of so many neighbours are deletions, or this part of all: what was deleted makes
-/// reads slow until it is gone.
+/// A table is compacted if it has this many tombstones within `DELETION_WINDOW` entries, or if they make up
+/// `DELETION_RATIO` of it. Tombstones slow down reads until they are compacted.
 const DELETIONS: usize = 256;
 const NEIGHBOURS: usize = 1024;
 const DELETED_PART: f64 = 0.5;
@@ -16,9 +16,9 @@ const DELETED_PART: f64 = 0.5;
 /// Limits of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RocksOptions {
-    /// Bytes of the cache of blocks, index and filter blocks included.
+    /// Block cache size in bytes, including index and filter blocks.
     pub block_cache_bytes: usize,
-    /// Bytes of a memtable; there are at most three, then writes wait for the disk.
+    /// Memtable size in bytes. Writes stall when three memtables are full.
     pub write_buffer_bytes: usize,
     /// Table files held open.
     pub max_open_files: i32,
@@ -44,7 +44,7 @@ impl RocksOptions {
         // Index and filters count against the cache: memory stays bounded however large the state is.
         table.set_cache_index_and_filter_blocks(true);
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-        // In parts: a look-up needs a few KiB of them, not all of a table's.
+        // Partition the index and filters, so that a lookup loads a few KiB instead of a whole table's.
         table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         table.set_partition_filters(true);
         table.set_bloom_filter(10.0, false);
@@ -61,7 +61,7 @@ impl RocksOptions {
         options.set_max_open_files(self.max_open_files);
         options.set_max_background_jobs(2);
         options.set_bytes_per_sync(1 << 20);
-        // RocksDB's own info log is for its developers: a little of it is enough.
+        // RocksDB's info log is only for debugging, so keep it small.
         options.set_max_log_file_size(1 << 20);
         options.set_keep_log_file_num(2);
         options

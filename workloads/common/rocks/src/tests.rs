@@ -24,8 +24,8 @@ fn put(key: &str, value: &str) -> Batch {
     }
 }
 
-/// A crash is a copy of the folder as it is while the store is open: what a killed process leaves behind. It does
-/// not show what a power loss would do; RocksDB's own syncs are tested by the lab's file system.
+/// Simulates a process kill by copying the directory while the store is open. This does not simulate power loss: the
+/// lab's file system tests RocksDB's own syncs.
 struct Folders {
     root: TempDir,
     life: u32,
@@ -48,7 +48,7 @@ impl Rig for Folders {
         let from = self.path();
         self.life += 1;
         let to = self.path();
-        // A compaction may run beside us: copy until nothing has changed meanwhile.
+        // A compaction may be running, so copy until the files are stable.
         loop {
             let before = files(&from);
             let _ = fs::remove_dir_all(&to);
@@ -151,7 +151,7 @@ fn a_missing_table_is_corruption() {
 
 const CHILD: &str = "QUORATE_ROCKS_TEST_CHILD";
 
-/// Not a test of its own: what the process does that the next test kills.
+/// Not a real test: the child process that the next test kills.
 #[test]
 fn child_that_writes_until_killed() {
     let Some(folder) = std::env::var_os(CHILD) else {
@@ -234,7 +234,7 @@ fn memory_is_accounted() {
     assert!(store.memory() > 0);
 }
 
-/// How many keys that are no more a scan of everything passes over.
+/// The number of deleted keys that a full scan skips.
 fn skipped(store: &RocksStore) -> u64 {
     use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
     set_perf_stats(PerfStatsLevel::EnableCount);
@@ -264,7 +264,7 @@ fn a_read_of_what_was_deleted_is_cheap() {
     write(&|number| BatchWrite::Put(key(number), value.clone()));
     store.flush().unwrap();
     write(&|number| BatchWrite::Delete(key(number)));
-    // What a memtable may hold, and as much again that is on its way to the disk.
+    // Allows for the active memtable and for those being flushed.
     let bound = 3 * MAX_DELETIONS as u64;
     let begun = std::time::Instant::now();
     loop {
@@ -272,7 +272,7 @@ fn a_read_of_what_was_deleted_is_cheap() {
         if skipped <= bound {
             break;
         }
-        assert!(begun.elapsed().as_secs() < 60, "{skipped} are passed over");
+        assert!(begun.elapsed().as_secs() < 60, "{skipped} deleted keys are skipped");
         std::thread::sleep(std::time::Duration::from_millis(50));
     }
     drop(store);

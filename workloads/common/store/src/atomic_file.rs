@@ -1,4 +1,5 @@
-//! Small files that are replaced whole: identities, markers. After a crash the old content is there or the new.
+//! Small checksummed files that are replaced atomically, such as identities and markers. A crash leaves the old or the
+//! new content.
 //!
 //! ```text
 //! 0   magic "QUORATEF"
@@ -20,20 +21,20 @@ const MAGIC: [u8; 8] = *b"QUORATEF";
 /// Why a file could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum AtomicFileError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("{file}: {source}")]
     Io {
         /// The file.
         file: String,
-        /// What the disk said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// What was durable once cannot be read any more.
+    /// The file is corrupt.
     #[error("{file} is damaged: {why}")]
     Corrupt {
         /// The file.
         file: String,
-        /// How it shows.
+        /// The failed check.
         why: String,
     },
 }

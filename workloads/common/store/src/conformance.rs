@@ -1,5 +1,5 @@
-//! What every [`StateStore`] must do, as one suite that drives any of them. It panics where a store does not conform.
-//! For tests alone. No feature hides it: with one, `make up` and the tests would build all members twice.
+//! The conformance suite for [`StateStore`] implementations. It panics if a store does not conform. It is only for tests,
+//! but is not behind a Cargo feature, because `make up` and the tests would then build every member twice.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +7,19 @@ use bytes::Bytes;
 
 use crate::state::{Batch, BatchWrite, Read, StateStore};
 
-/// A place where stores of a kind live, on a disk (or what stands for one) that outlives them.
+/// A test fixture that opens and crashes a store on storage that outlives it.
 pub trait Rig {
-    /// The kind.
+    /// The store under test.
     type Store: StateStore;
     /// Opens the store, as after a start of the process. The first time it is empty.
     fn open(&mut self) -> Self::Store;
-    /// Ends the store as a crash would. Whatever it was doing is cut short.
+    /// Crashes the store, interrupting any background work.
     fn crash(&mut self, store: Self::Store, rng: &mut fastrand::Rng);
 }
 
 type Model = BTreeMap<Bytes, Bytes>;
 
-/// Runs the whole suite; `fresh` makes an empty place.
+/// Runs the whole suite. `fresh` creates an empty fixture.
 pub fn run<R: Rig>(mut fresh: impl FnMut() -> R) {
     reads_and_writes(&mut fresh());
     ranges(&mut fresh());
@@ -208,8 +208,8 @@ fn flushed_is_durable<R: Rig>(rig: &mut R) {
     assert_eq!(all(&rig.open()), Model::from([(bytes("a"), bytes("1"))]));
 }
 
-/// Several lives of random batches, flushes and crashes: after each crash the store is some prefix of the batches,
-/// at least all that were flushed.
+/// Runs random batches, flushes and crashes. After each crash the store must hold a prefix of the batches that includes
+/// all flushed ones.
 fn crashes_keep_a_prefix<R: Rig>(rig: &mut R, seed: u64) {
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut model = Model::new();

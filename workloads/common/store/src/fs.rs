@@ -1,12 +1,12 @@
-//! The file-system seam: what shipped code may ask of a disk. Synchronous on purpose: the binary calls it from
-//! its writer thread, the simulator from its event loop, and both run the same code above it.
+//! The file system abstraction. It is synchronous, so that the same code runs on the binary's writer thread and in the
+//! simulator's event loop.
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// A disk. Paths are relative to its root. What a crash keeps: bytes of a file that [`File::sync`] covered, and names
-/// that [`FileSystem::sync_dir`] covered; anything newer may be there, torn, or gone.
+/// A file system with paths relative to its root. A crash keeps the bytes covered by [`File::sync`] and the directory
+/// entries covered by [`FileSystem::sync_dir`]. Anything newer may be kept, torn or lost.
 pub trait FileSystem: Send + Sync + 'static {
     /// Makes a new file; it is an error if the name exists.
     fn create(&self, path: &Path) -> io::Result<Box<dyn File>>;
@@ -44,7 +44,7 @@ pub trait File: Send {
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
-    /// Cuts or extends with zeros.
+    /// Truncates the file, or extends it with zeros.
     fn set_len(&mut self, len: u64) -> io::Result<()>;
 }
 

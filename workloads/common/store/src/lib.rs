@@ -1,4 +1,4 @@
-//! What lies between a workload and its disk: the file-system seam, checksummed segments, the state store.
+//! Storage building blocks: the file system abstraction, a segmented WAL, atomic files and the state store.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod atomic_file;

@@ -1,5 +1,4 @@
-//! The state store as a map in memory, for the simulator: its views are cheap and its crashes keep what the trait
-//! promises and no more.
+//! An in-memory state store for the simulator. Views are cheap, and a crash keeps only what the trait guarantees.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -19,7 +18,7 @@ pub struct MapStore {
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// Views hold it too; a write while one lives copies it.
+    /// Shared with views, and copied on write while a view exists.
     live: Arc<Map>,
     durable: Map,
     pending: Vec<Batch>,
@@ -27,7 +26,7 @@ struct Inner {
 }
 
 impl MapStore {
-    /// Power loss: keeps a random prefix of the batches since the last flush. Answers how many were lost.
+    /// Simulates power loss: keeps a random prefix of the unflushed batches. Returns the number lost.
     pub fn crash(&self, rng: &mut fastrand::Rng) -> usize {
         let mut inner = self.lock();
         let pending = std::mem::take(&mut inner.pending);
@@ -39,7 +38,7 @@ impl MapStore {
         pending.len() - kept
     }
 
-    /// From now on all reads of the store (not of views taken before) find damage.
+    /// Makes all further reads fail as corrupt. Existing views are unaffected.
     pub fn damage(&self) {
         self.lock().damaged = true;
     }

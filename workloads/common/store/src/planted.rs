@@ -1,6 +1,6 @@
-//! The bugs that simulators must find here (`quorate_planted`).
+//! Planted bugs (`quorate_planted`) that the simulator must find in this crate.
 
 quorate_planted::bugs! {
-    /// What stands behind a torn frame stays there: it is valid again behind a new frame of the same length.
+    /// Frames after a torn one are not zeroed, so they become valid again behind a new frame of the same length.
     TornTailStays,
 }

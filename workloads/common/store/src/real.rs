@@ -1,4 +1,4 @@
-//! The file-system seam on a folder of this machine.
+//! [`FileSystem`] on a real directory.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::fs::{File, FileSystem};
 
-/// A folder as a disk.
+/// A file system rooted at a directory.
 #[derive(Clone, Debug)]
 pub struct RealFs {
     root: PathBuf,
@@ -26,7 +26,7 @@ impl RealFs {
         &self.root
     }
 
-    /// Refuses what would lead out of the folder.
+    /// Joins `path` to the root, and rejects paths that would escape it.
     fn resolve(&self, path: &Path) -> io::Result<PathBuf> {
         let inside = path
             .components()
@@ -85,7 +85,7 @@ impl FileSystem for RealFs {
         };
         let mut names = Vec::new();
         for entry in entries {
-            // A name that is not UTF-8 is none of ours.
+            // This code never creates names that are not UTF-8.
             if let Ok(name) = entry?.file_name().into_string() {
                 names.push(name);
             }
@@ -174,7 +174,7 @@ impl File for RealFile {
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         let now = self.len()?;
         if len > now {
-            // Allocated, not only extended: a full disk shows here and not in the middle of an append.
+            // Allocate the blocks, so that a full disk fails here and not in the middle of an append.
             let flags = rustix::fs::FallocateFlags::empty();
             match rustix::fs::fallocate(&self.0, flags, now, len - now) {
                 Ok(()) => return Ok(()),

@@ -1,12 +1,12 @@
-//! The state store: an ordered map of bytes with atomic batches. One map for the simulator, RocksDB for the
-//! binary, one conformance suite for both.
+//! The state store trait: an ordered byte map with atomic batches. The simulator uses an in-memory map and the binary uses
+//! RocksDB. One conformance suite tests both.
 
 use bytes::Bytes;
 
 /// An atomic batch of writes, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch {
-    /// What it does.
+    /// The writes, applied in order.
     pub writes: Vec<BatchWrite>,
 }
 
@@ -21,13 +21,13 @@ pub enum BatchWrite {
     DeleteRange(Bytes, Bytes),
 }
 
-/// The store could not do what was asked; the process must not go on as if it had.
+/// A state store failure. The caller must not continue as if the operation had succeeded.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("state store: {0}")]
     Io(#[from] std::io::Error),
-    /// What is on the disk cannot be trusted.
+    /// The stored data is corrupt.
     #[error("state store is damaged: {0}")]
     Corrupt(String),
     /// The data passed its checksums, but this build does not understand it. This is not damage: a newer build can use it.
@@ -37,11 +37,11 @@ pub enum StateError {
     Unsupported(String),
 }
 
-/// Something to read from: the store itself, or a frozen view of it.
+/// Read access to the store or to a point-in-time view of it.
 pub trait Read: Send {
     /// The value of a key.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError>;
-    /// Pairs in order from `start` (inclusive) to `end` (exclusive), until `visit` answers false.
+    /// Visits pairs in key order from `start` (inclusive) to `end` (exclusive) until `visit` returns false.
     fn scan(
         &self,
         start: &[u8],
@@ -50,8 +50,8 @@ pub trait Read: Send {
     ) -> Result<(), StateError>;
 }
 
-/// The store. Batches become visible at once and durable no later than the next [`StateStore::flush`]; a crash
-/// keeps a prefix of the batches: all that were flushed, and perhaps some after them, none in part.
+/// The state store. A batch is visible at once and durable by the next [`StateStore::flush`]. A crash keeps a prefix of
+/// whole batches that includes all flushed ones.
 pub trait StateStore: Read + Sync {
     /// Applies a batch atomically.
     fn write(&self, batch: Batch) -> Result<(), StateError>;

@@ -1,6 +1,6 @@
-//! Groups of members on a network that loses, repeats and reorders, with crashes that lose what was not synced. The
-//! five properties of the paper's figure 3, and the linearizability of reads, are checked at every step; then the
-//! faults end and progress is demanded. `SEEDS=n` runs more, `SEED=n` one.
+//! Randomized tests on a network that drops, duplicates and reorders, with crashes that lose unsynced writes. Every step
+//! checks the five safety properties of the paper's figure 3 and the linearizability of reads. Then the faults end and
+//! the group must make progress. `SEEDS=n` runs more seeds, and `SEED=n` runs one.
 #![allow(clippy::unwrap_used)]
 
 #[path = "../support/mod.rs"]
@@ -70,8 +70,8 @@ fn safe_at_every_step_and_live_when_healed() {
     );
 }
 
-/// Each planted bug is found, by the checks here or by an assertion of the core. (A test of its own, not a part of
-/// the usual run: the rarest takes some thousand seeds.)
+/// Each planted bug is found by these checks or by an assertion in the core. This is separate from the usual run, because
+/// the rarest bug needs thousands of seeds.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn planted_bugs_are_found() {

@@ -1,4 +1,4 @@
-//! What is true of the whole group, and what a run reached.
+//! The global safety checker and the coverage counters.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use quorate_raft::*;
 
 use crate::support::*;
 
-/// What the whole group has done, as nobody in it can see.
+/// The history of the whole group, which no single member can see.
 #[derive(Default)]
 pub struct Truth {
     pub leaders: BTreeMap<Term, MemberId>,
@@ -21,7 +21,7 @@ impl Truth {
         self.committed.keys().next_back().copied().unwrap_or(0)
     }
 
-    /// Log matching (by induction): an index and a term name one entry, and one entry before it.
+    /// Log matching, by induction: an index and term determine the entry and the term of its predecessor.
     pub fn write(&mut self, member: &Member, write: &Write) {
         for entry in &write.entries {
             let before = member
@@ -42,7 +42,7 @@ impl Truth {
         }
     }
 
-    /// The configuration in force is that of the entry at its index: it went when its entry was truncated.
+    /// The current configuration must equal the entry at its index, so truncation must roll it back.
     pub fn configure(&self, raft: &Raft) {
         let index = raft.configuration_index();
         if raft.configuration().members().is_empty() {
@@ -87,7 +87,7 @@ impl Truth {
     }
 }
 
-/// What a run reached.
+/// Coverage counters of a run.
 #[derive(Default, Debug, Clone, Copy)]
 pub struct Reached {
     pub leaders: u64,

@@ -1,4 +1,4 @@
-//! Faults and work, drawn from a seed, and the end of all faults.
+//! The simulated group: faults and requests drawn from a seed, followed by a healing phase.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ enum Act {
     Unreachable,
 }
 
-/// How often what happens, in a run where nothing is special.
+/// The default weight of each action.
 const USUAL: [(Act, u32); 18] = [
     (Act::Deliver, 450),
     (Act::Lose, 25),
@@ -53,7 +53,7 @@ const USUAL: [(Act, u32); 18] = [
     (Act::Unreachable, 5),
 ];
 
-/// Leaders that fall as soon as they rise: what makes logs differ most (paper, figures 7 and 8).
+/// Crashes leaders soon after their election, which makes logs diverge most (paper, figures 7 and 8).
 const STORM: [(Act, u32); 8] = [
     (Act::Deliver, 450),
     (Act::Lose, 20),
@@ -67,7 +67,7 @@ const STORM: [(Act, u32); 8] = [
 
 /// A group, its network and its faults.
 pub struct World {
-    /// Each run has its own mix, some of it none at all: faults that are always there hide what they do alone.
+    /// Each run has its own weights, some of them zero, because faults that are always present can mask each other.
     weights: Vec<(Act, u32)>,
     rng: fastrand::Rng,
     now: Now,
@@ -75,14 +75,14 @@ pub struct World {
     disks: BTreeMap<MemberId, Disk>,
     network: Vec<(MemberId, MemberId, Message)>,
     cut: Option<MemberId>,
-    /// What was committed anywhere when the read began.
+    /// The highest index committed anywhere when each read began.
     reads: BTreeMap<(MemberId, Ticket), Index>,
     truth: Truth,
     pub reached: Reached,
     tickets: Ticket,
     /// From one entry per append to all there are.
     max_append_bytes: usize,
-    /// How far the time jumps at most.
+    /// The maximum time step.
     pass_ms: u64,
 }
 
@@ -143,7 +143,7 @@ impl World {
     fn crash(&mut self, id: MemberId) {
         if let Some(member) = self.members.get_mut(&id).and_then(Option::take) {
             self.reached.crashes += 1;
-            // Its connections break with it; what is on the wire already may come or not.
+            // Messages that it already sent may or may not arrive.
             if self.rng.bool() {
                 self.network.retain(|(from, _, _)| *from != id);
             }
@@ -157,7 +157,7 @@ impl World {
         self.members.get_mut(&id).and_then(Option::as_mut)
     }
 
-    /// Takes inputs in, ends the round (sometimes later), judges what comes out.
+    /// Steps the inputs, usually flushes, and checks the effects.
     fn round(&mut self, id: MemberId, inputs: Vec<Input>) {
         let (now, late) = (self.now, self.rng.u8(0..8) == 0);
         let Some(member) = self.member(id) else {
@@ -238,7 +238,7 @@ impl World {
         };
         let is_cut = self.cut.is_some_and(|cut| cut == from || cut == to);
         if !is_cut {
-            // A member that is new to the group starts with an empty disk when it is first spoken to.
+            // A new member starts with an empty disk when it gets its first message.
             if !self.members.contains_key(&to) {
                 self.start(to);
             }
@@ -255,7 +255,7 @@ impl World {
         self.round(id, vec![Input::Written(write)]);
     }
 
-    /// What needs a snapshot gets the leader's durable state.
+    /// Sends the leader's durable state to the followers that need a snapshot.
     fn send_snapshots(&mut self, id: MemberId) {
         let Some(member) = self.member(id) else {
             return;
@@ -437,7 +437,7 @@ impl World {
         }
     }
 
-    /// Nothing fails any more: a leader comes, and what it proposes is committed everywhere.
+    /// Ends all faults. A leader must emerge, and its proposal must be applied everywhere.
     pub fn heal(&mut self) {
         self.cut = None;
         let ids: Vec<MemberId> = self.members.keys().copied().collect();

@@ -1,31 +1,31 @@
-//! Safety arguments as scripts: each text file beside this one is input (lines that begin with `>`) and the trace it
-//! must give (the indented lines below it). `REWRITE=1` writes the traces anew; the diff is what one reviews.
+//! Data-driven scenario tests. Each text file here holds inputs (lines that begin with `>`) and the expected trace (the
+//! indented lines below them). `REWRITE=1` regenerates the traces; review the diff.
 //!
-//! | input | |
+//! | input | meaning |
 //! |---|---|
 //! | `group 1 2 3 ~4` | disks of voters 1 to 3 and learner 4, empty logs |
 //! | `disk 1 terms 1 1 4 vote 5 [for 2]` | a log with entries of these terms, a vote |
 //! | `start [1 ...]` | starts members (all of the group); one that is not in it on an empty disk |
 //! | `limits appends N bytes N inflight-bytes N uncommitted N lag N` | of members that start from here on |
-//! | `elect 1` | 1's timeout, and all messages until quiet, untold |
-//! | `timeout 1`, `beat 1` | 1's clock reaches its next deadline, and it is told |
-//! | `pass 100 1 2` | 1's and 2's clocks go on by 100 ms; they are told when a deadline was passed |
-//! | `deliver [1 2 [n]]` | all messages until quiet, or (the first n) from 1 to 2; `*` is anyone |
-//! | `drop 1 2`, `repeat 1 2` | loses, doubles what is under way |
-//! | `cut 1`, `heal 1` | nothing to and from 1 |
-//! | `slow 1`, `sync 1`, `fast 1` | 1's writes wait; its oldest is done; all are done at once again |
-//! | `stall 1`, `resume 1` | 1's state machine stands still after what it is given; it has caught up |
-//! | `unfit 1` | 1 would lead badly: it stands for election last |
-//! | `propose 1 a b`, `read 1 7` | in one round; the read's mark is 7 |
-//! | `learner 1 4 [at N]`, `reconfigure 1 +4 -1 [at N]` | asked of 1, decided on configuration N (in force) |
-//! | `transfer 1 2`, `transfer 1 -` | 1 hands over |
+//! | `elect 1` | times 1 out and delivers all messages, without a trace |
+//! | `timeout 1`, `beat 1` | advances 1's clock to its next deadline and ticks |
+//! | `pass 100 1 2` | advances the clocks of 1 and 2 by 100 ms, and ticks if a deadline passed |
+//! | `deliver [1 2 [n]]` | delivers all messages, or (the first n) from 1 to 2; `*` is any member |
+//! | `drop 1 2`, `repeat 1 2` | drops or duplicates the messages in flight |
+//! | `cut 1`, `heal 1` | isolates or reconnects 1 |
+//! | `slow 1`, `sync 1`, `fast 1` | holds 1's writes; completes the oldest; completes all at once again |
+//! | `stall 1`, `resume 1` | stalls or resumes 1's state machine |
+//! | `unfit 1` | marks 1 as degraded, so that it defers its campaign |
+//! | `propose 1 a b`, `read 1 7` | proposes in one round; reads with request id 7 |
+//! | `learner 1 4 [at N]`, `reconfigure 1 +4 -1 [at N]` | a change at 1, based on configuration N (default: current) |
+//! | `transfer 1 2`, `transfer 1 -` | 1 transfers leadership to 2, or to the best voter |
 //! | `crash 1`, `restart 1` | what was not synced is lost |
 //! | `forget 1 5` | after a crash: 1's disk has lost all beyond 5, synced or not |
 //! | `save 1`, `compact 1 5` | 1's state becomes durable; its log begins after 5 |
 //! | `snapshot 1 3` | 3 gets 1's durable state |
 //! | `forge 3 1 5 9 4` | 3 asks 1 for its vote in term 5, its log ending 9@4, as a member without pre-vote would |
-//! | `unreachable 1 2` | 1 is told that its connection to 2 broke |
-//! | `logs` | every member's log, as terms; what is committed stands before the bar |
+//! | `unreachable 1 2` | reports to 1 that its connection to 2 broke |
+//! | `logs` | prints each member's log as terms, with a bar after the commit index |
 #![allow(clippy::unwrap_used)]
 
 mod script;
@@ -39,7 +39,7 @@ use std::fmt::Write as _;
 use quorate_raft::{Bug, plant};
 use script::Script;
 
-/// Runs one file; what it should look like.
+/// Runs one scenario and returns the file with the actual trace.
 fn play(text: &str) -> String {
     let mut script = Script::new();
     let mut played = String::new();
@@ -53,7 +53,7 @@ fn play(text: &str) -> String {
     played
 }
 
-/// Relative to the package, where cargo runs tests: clones that share a target folder share this binary.
+/// Relative to the package, where cargo runs tests, because clones that share a target directory share this binary.
 const FOLDER: &str = "tests/scenarios";
 
 #[test]
@@ -99,12 +99,12 @@ fn every_scenario_gives_the_trace_that_is_written_down() {
     }
     assert!(
         wrong.is_empty(),
-        "{}\nREWRITE=1 writes the traces anew; read the diff",
+        "{}\nREWRITE=1 regenerates the traces; read the diff",
         wrong.join("\n")
     );
 }
 
-/// Each planted bug shows in a trace: the scenarios hold what they say they prove.
+/// Each planted bug changes at least one trace, which shows that the scenarios test what they claim.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn planted_bugs_show_in_a_trace() {

@@ -1,4 +1,4 @@
-//! What the inputs of a scenario do.
+//! Interprets the inputs of a scenario.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt::Write as _;
@@ -36,7 +36,7 @@ pub struct Script {
     seen: BTreeMap<MemberId, (Role, Term, Option<MemberId>, Index, bool)>,
     tickets: Ticket,
     limits: Limits,
-    /// What happened since it was taken last.
+    /// The trace since it was last taken.
     pub trace: String,
 }
 
@@ -331,7 +331,7 @@ impl Script {
         );
     }
 
-    /// Takes inputs in and ends the round; a fast disk is done at once.
+    /// Steps the inputs and ends the round. A fast disk completes its writes at once.
     fn round(&mut self, id: MemberId, inputs: Vec<Input>) {
         let Some(member) = self.members.get_mut(&id) else {
             return;
@@ -435,9 +435,9 @@ impl Script {
             let what = match (role, leader) {
                 (Role::Follower, None) => "follows nobody".to_string(),
                 (Role::Follower, Some(leader)) => format!("follows {}", leader.0),
-                (Role::PreCandidate, _) => "asks whether it would be elected".to_string(),
-                (Role::Candidate, None) => "stands".to_string(),
-                (Role::Candidate, Some(leader)) => format!("stands and follows {}", leader.0),
+                (Role::PreCandidate, _) => "starts a pre-vote".to_string(),
+                (Role::Candidate, None) => "campaigns".to_string(),
+                (Role::Candidate, Some(leader)) => format!("campaigns and follows {}", leader.0),
                 (Role::Leader, _) => "leads".to_string(),
             };
             self.say(&format!("{} {what} in t{term}", id.0));

@@ -1,4 +1,4 @@
-//! How a scenario's trace is written.
+//! Formats entries, writes and messages for scenario traces.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -74,7 +74,7 @@ pub fn show(message: &Message) -> String {
             transfer,
         } => {
             let why = if *transfer {
-                ", on the leader's word"
+                ", for a transfer"
             } else {
                 ""
             };
@@ -122,7 +122,7 @@ pub fn show(message: &Message) -> String {
             conflict.hint_term,
             show_round(*round)
         ),
-        Body::TimeoutNow => "stand now".to_string(),
+        Body::TimeoutNow => "TimeoutNow".to_string(),
         Body::ReadIndex { .. } => "read index?".to_string(),
         Body::ReadIndexReply {
             index: Some(index), ..

@@ -1,4 +1,4 @@
-//! One member as its shell would run it, on a disk of which only what was synced survives a crash.
+//! A test member around the Raft core, with a disk on which only synced writes survive a crash.
 
 #![allow(dead_code, reason = "each test crate uses a part of it")]
 
@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 
 use quorate_raft::*;
 
-/// The state machine: all that was ever applied, so that two of them can be compared entry by entry.
+/// The state machine. It keeps every applied entry, so that two of them can be compared.
 #[derive(Clone, Default)]
 pub struct State {
     pub meta: SnapshotMeta,
@@ -33,7 +33,7 @@ impl State {
     }
 }
 
-/// What survives.
+/// The state that survives a crash.
 #[derive(Clone, Default)]
 pub struct Disk {
     pub vote: Vote,
@@ -87,7 +87,7 @@ impl Disk {
     }
 }
 
-/// A running member: its core, what its disk still has to do, what waits for that.
+/// A running member: its Raft core, its pending writes and the messages that wait for them.
 pub struct Member {
     pub raft: Raft,
     pub now: Now,
@@ -118,7 +118,7 @@ impl Member {
         effects
     }
 
-    /// Ends a round. Messages that rest on a write are held back; the rest is returned.
+    /// Ends a round and returns its effects. Messages that depend on a write are held until `sync`.
     pub fn flush(&mut self) -> Vec<Effect> {
         let mut effects = Vec::new();
         self.raft.flush(self.now, &mut effects);
@@ -139,7 +139,7 @@ impl Member {
         effects
     }
 
-    /// The disk finishes its oldest write; the messages that waited for it.
+    /// Completes the oldest write, and returns the messages that waited for it.
     pub fn sync(&mut self) -> Option<(WriteId, Vec<(MemberId, Message)>)> {
         let write = self.writes.pop_front()?;
         let id = write.id;
@@ -153,7 +153,7 @@ impl Member {
         self.disk.state = self.state.clone();
     }
 
-    /// Forgets the log up to an index that the durable state covers, as the shell does on disk too.
+    /// Compacts the log in memory and on disk, up to an index that the durable state covers.
     pub fn compact(&mut self, index: Index) {
         let index = index
             .min(self.disk.state.meta.index)
@@ -168,7 +168,7 @@ impl Member {
         }
     }
 
-    /// Takes another member's durable state over. False when this member has no use for it.
+    /// Installs another member's durable state as a snapshot. Returns false if it is not needed.
     pub fn install(&mut self, state: &State) -> bool {
         if !self.raft.wants_snapshot(&state.meta) {
             return false;

@@ -1,8 +1,8 @@
-//! One batch of records on disk.
+//! The WAL frame format: one checksummed batch of records.
 //!
 //! ```text
 //! 0   magic "QRL1"
-//! 4   CRC-32 of segment number, offset and bytes 8..24: a frame is valid at its own place only
+//! 4   CRC-32 of segment number, offset and bytes 8..24: a frame is valid only at its own position
 //! 8   length of the body
 //! 12  CRC-32 of segment number, offset and body
 //! 16  how far this segment was durable when the frame was written
@@ -19,7 +19,7 @@ pub(super) const HEADER: u64 = 24;
 pub(super) const ALIGN: u64 = 8;
 const MAGIC: [u8; 4] = *b"QRL1";
 
-/// A frame whose checksums hold.
+/// A frame with valid checksums.
 pub(super) struct Frame<'a> {
     pub durable: u64,
     pub body: &'a [u8],
@@ -36,7 +36,7 @@ pub(super) fn frame_len(records: &[&[u8]]) -> Result<u64, LogError> {
     Ok((HEADER + body as u64).next_multiple_of(ALIGN))
 }
 
-/// Appends the frame to `out`, which holds nothing of this segment before `place`.
+/// Appends to `out` a frame whose checksums are bound to `position`.
 pub(super) fn encode(
     out: &mut Vec<u8>,
     place: Position,
@@ -63,7 +63,7 @@ pub(super) fn encode(
     Ok(())
 }
 
-/// The frame at `place` of the segment whose bytes are `bytes`, if it is intact.
+/// Decodes the frame at `position` in the segment's `bytes`, if it is intact.
 pub(super) fn decode(bytes: &[u8], place: Position) -> Option<Frame<'_>> {
     let rest = bytes.get(usize::try_from(place.offset).ok()?..)?;
     let head = rest.get(..HEADER as usize)?;

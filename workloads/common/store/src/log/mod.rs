@@ -1,22 +1,23 @@
-//! A log of opaque records in checksummed segments.
+//! A write-ahead log (WAL) of opaque records in checksummed segments.
 //!
-//! A batch of records is one frame ([`frame`]), written with one call; [`SegmentLog::sync`] makes all earlier frames
-//! durable. Segments are files of a preallocated size; each begins with a frame of the caller's own checkpoint, so
-//! that the segments before it can be dropped. A segment gets its name only after its header and checkpoint are
-//! durable, and only after all of the segment before it is.
+//! A batch of records is one frame ([`frame`]), written with one call. [`SegmentLog::sync`] makes all earlier frames
+//! durable. Segments are preallocated files. Each begins with the caller's checkpoint, so that earlier segments can be
+//! dropped. A segment gets its final name only after its header, its checkpoint and the whole previous segment are durable.
 //!
-//! # What recovery can tell, and what it cannot
-//! A crash may tear what no sync covered, and nothing else. So damage is **corruption**, told with file and offset,
+//! # Corruption and torn tails
+//! A crash can only tear data that was not synced. Recovery therefore reports **corruption**, with file and offset, for
+//! damage
+//!
 //! - in a header, in a checkpoint, or anywhere in a segment that is not the last,
-//! - in the last segment before an intact frame which says that the log had been synced beyond the damage: each
-//!   frame carries how far its segment was known to be durable when the frame was written,
-//! - where the log ends before what [`synced`] says was durable.
+//! - in the last segment, if a later intact frame shows that the log was synced beyond the damage (each frame records
+//!   how far its segment was durable when it was written),
+//! - that makes the log end before the position in [`recovery_point`].
 //!
-//! Any other damage in the last segment is a **torn tail** and is cut. What cannot be told from a tear: damage to
-//! frames that were synced, after which nothing more was written, where a power loss took the latest of [`synced`] too.
-//! [`SegmentLog::proven`] is the border, [`SegmentLog::close`] moves it to the end. The loss of the last segments shows,
-//! since [`newest`] names the last one; that of the whole folder cannot be seen from here: the caller's identity file
-//! and its state store can show it.
+//! Any other damage in the last segment is a **torn tail** and is truncated. One case is indistinguishable from a torn
+//! tail: damage to the last synced frames, if nothing was written after them and a power loss also lost the latest
+//! [`recovery_point`]. [`SegmentLog::proven`] is that boundary, and [`SegmentLog::close`] moves it to the end. Lost
+//! trailing segments are detected, because [`newest`] names the last one. The loss of the whole directory must be detected
+//! by the caller, from its identity file and state store.
 
 mod frame;
 mod newest;
@@ -37,10 +38,10 @@ use crate::fs::{Disk, File};
 pub use newest::NEWEST;
 pub use synced::Synced;
 
-/// How a log lies on its disk.
+/// Options of a [`SegmentLog`].
 #[derive(Clone, Debug)]
 pub struct LogOptions {
-    /// The size of a segment in bytes; it is allocated at once. A larger batch makes its segment larger.
+    /// The preallocated size of a segment in bytes. A larger batch enlarges its segment.
     pub segment_bytes: u64,
 }
 
@@ -52,35 +53,35 @@ impl Default for LogOptions {
     }
 }
 
-/// A place in the log.
+/// A byte position in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// The number of the segment; here they are consecutive from 1.
+    /// The segment number. In a [`SegmentLog`] they are consecutive from 1.
     pub segment: u64,
-    /// Bytes from its beginning.
+    /// The byte offset in the segment.
     pub offset: u64,
 }
 
-/// Why the log cannot go on. Whatever the reason, a log that failed once fails ever after: the caller must end
-/// the process and open it again, because nobody knows what a failed write or sync has left (fsyncgate, 2018).
+/// A log failure. After any failure the log is poisoned. The caller must end the process and reopen the log, because the
+/// disk contents after a failed write or sync are unknown (fsyncgate, 2018).
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The disk refused.
+    /// An I/O error.
     #[error("log {file}: {source}")]
     Io {
         /// The file or folder.
         file: String,
-        /// What the disk said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// What was durable once cannot be read any more: the member must be replaced.
+    /// Durable data is unreadable. The member must be replaced.
     #[error("log {file} is damaged at byte {offset}: {why}")]
     Corrupt {
         /// The file.
         file: String,
-        /// Where.
+        /// The byte offset of the damage.
         offset: u64,
-        /// How it shows.
+        /// The failed check.
         why: String,
     },
     /// The batch is larger than a frame can be (4 GiB).
@@ -92,8 +93,8 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Whether this disk has lost what it kept: it says so itself (a sector that cannot be read, a file system whose own checksums do not
-    /// fit), or what it answers is something else.
+    /// Whether the disk lost data: either our checks failed, or it reports an unreadable sector or a file system checksum
+    /// failure.
     pub fn is_damage(&self) -> bool {
         match self {
             LogError::Corrupt { .. } => true,
@@ -111,25 +112,25 @@ impl LogError {
 pub struct Recovered {
     /// How many records were visited.
     pub records: u64,
-    /// A tail that a crash had torn and that was cut.
+    /// The torn tail that was truncated, if any.
     pub torn: Option<TornTail>,
 }
 
-/// A tail that was cut.
+/// A torn tail that recovery truncated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TornTail {
     /// Where the log ends now.
     pub at: Position,
     /// Bytes from there to the last one that was not zero.
     pub bytes: u64,
-    /// How many whole batches were among them: a disk need not write in order.
+    /// The number of intact batches in the tail. A disk may write out of order.
     pub whole: u64,
 }
 
-/// Takes a record of the segment with that number, or says why it makes no sense.
+/// Receives each record with its segment number during recovery. An error rejects the record as corrupt.
 pub type Visit<'a> = dyn FnMut(u64, &[u8]) -> Result<(), String> + 'a;
 
-/// The log: one writer, one open segment.
+/// A segmented write-ahead log with a single writer.
 pub struct SegmentLog {
     disk: Disk,
     dir: PathBuf,
@@ -140,11 +141,11 @@ pub struct SegmentLog {
     end: u64,
     /// Where the checkpoint ends.
     first: u64,
-    /// What the segment was allocated for.
+    /// The preallocated size of the current segment.
     allocated: u64,
     /// Up to here the current segment is durable.
     durable: u64,
-    /// Up to here an intact frame *in memory* says so; it moves to `proven` when that frame is durable.
+    /// The durable offset recorded in the last frame written. It becomes `proven` when that frame is synced.
     claimed: u64,
     proven: u64,
     /// Bytes in each segment.
@@ -155,9 +156,8 @@ pub struct SegmentLog {
 }
 
 impl SegmentLog {
-    /// Opens the log in a folder, or makes a new one, and streams every record in order to `visit`, with the
-    /// number of its segment. What `visit` refuses is corruption at that place. A torn tail is cut, durably; all
-    /// that was visited is durable when this returns.
+    /// Opens or creates the log in `dir`, and passes every record in order to `visit`. A record that `visit` rejects is
+    /// reported as corruption. A torn tail is truncated durably, and all visited records are durable on return.
     ///
     /// A new log's first segment has an empty checkpoint.
     pub fn open(
@@ -169,9 +169,9 @@ impl SegmentLog {
         recover::open(disk, dir.into(), options, visit)
     }
 
-    /// Appends records as one batch with one write and says in which segment it lies. When the segment is full a
-    /// new one is begun (see [`SegmentLog::roll`]) with the records that `checkpoint` returns: they must stand for
-    /// all that was appended before this batch and that the caller would miss if older segments were dropped.
+    /// Appends records as one batch with one write, and returns its segment number. If the segment is full, rolls to a new
+    /// one (see [`SegmentLog::roll`]) that starts with the records from `checkpoint`. They must cover everything earlier
+    /// that the caller still needs when older segments are dropped.
     pub fn append(
         &mut self,
         records: &[&[u8]],
@@ -245,7 +245,7 @@ impl SegmentLog {
         Ok(())
     }
 
-    /// Ends the log so that later damage to any of it can be told from a torn tail.
+    /// Closes the log with an empty frame, so that later corruption can be distinguished from a torn tail.
     pub fn close(mut self) -> Result<(), LogError> {
         self.sync()?;
         self.write_frame(&[])?;
@@ -270,8 +270,7 @@ impl SegmentLog {
         }
     }
 
-    /// Damage before this place is always told; damage between it and the end may be taken for a torn tail after a power
-    /// loss.
+    /// Damage before this position is always detected. After a power loss, later damage may be mistaken for a torn tail.
     pub fn proven(&self) -> Position {
         Position {
             segment: self.current,
@@ -279,7 +278,7 @@ impl SegmentLog {
         }
     }
 
-    /// Bytes in all segments, without what is only allocated.
+    /// Bytes written in all segments, excluding preallocated space.
     pub fn bytes(&self) -> u64 {
         self.sizes.values().sum()
     }

@@ -1,6 +1,6 @@
-//! The number of the newest segment, in a file of its own: without it the loss of the last segment would look like a
-//! log that ended earlier. It is written when a segment has its name and before anything else is in it, so that a crash
-//! may leave a segment that is newer than the file says, never one that is older.
+//! A file that records the newest segment number. Without it, a lost last segment would look like a shorter log. It is
+//! written after a segment gets its name and before any append to it. After a crash, the last segment may therefore be
+//! newer than recorded, but never older.
 
 use std::path::Path;
 
@@ -21,7 +21,7 @@ pub(super) fn write(disk: &dyn FileSystem, dir: &Path, number: u64) -> Result<()
     )?)
 }
 
-/// What the file says. A log that ends with segment `last` (0: there is none) is refused if a later one was there once.
+/// Reads the recorded number. Fails if it is beyond `last`, the last segment found (0 if there is none).
 pub(super) fn check(disk: &dyn FileSystem, dir: &Path, last: u64) -> Result<Option<u64>, LogError> {
     let path = dir.join(NEWEST);
     let corrupt = |file: &Path, why: String| LogError::Corrupt {
@@ -30,7 +30,7 @@ pub(super) fn check(disk: &dyn FileSystem, dir: &Path, last: u64) -> Result<Opti
         why,
     };
     let newest = match atomic_file::read(disk, &path)? {
-        // A crash amid the making of a log; anything later has the file.
+        // Only a crash during log creation leaves no file.
         None if last <= 1 => return Ok(None),
         None => return Err(corrupt(&path, "the file is missing".to_owned())),
         Some((VERSION, content)) => content.try_into().ok().map(u64::from_le_bytes),

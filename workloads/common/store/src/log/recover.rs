@@ -1,4 +1,4 @@
-//! What a restart makes of the segments it finds. The rules stand in the [module's](super) documentation.
+//! WAL recovery: replays the segments, truncates a torn tail and detects corruption, by the rules in [`super`].
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -41,7 +41,7 @@ pub(super) fn open(
             segment: *segment,
             offset: sizes[segment],
         });
-    // Told before the tail is touched: what is refused stays as it is.
+    // Check before touching the tail, so that a corrupt log is left unchanged.
     if let Some(reached) = reached.filter(|reached| *reached > end) {
         return Err(LogError::Corrupt {
             file: segment::path(&dir, end.segment).display().to_string(),
@@ -84,7 +84,7 @@ pub(super) fn open(
     Ok((log, recovered))
 }
 
-/// Clears away an unfinished segment and lists the finished ones.
+/// Removes an unfinished segment and lists the finished ones.
 fn prepare(disk: &Disk, dir: &Path) -> Result<Vec<u64>, LogError> {
     let io = |source| LogError::Io {
         file: dir.display().to_string(),
@@ -107,7 +107,7 @@ fn prepare(disk: &Disk, dir: &Path) -> Result<Vec<u64>, LogError> {
             });
         }
     }
-    // A name that a crash left without a sync must not vanish in the next one.
+    // A directory entry that survived a crash without a sync must not vanish in the next crash.
     disk.sync_dir(dir).map_err(io)?;
     Ok(numbers)
 }
@@ -137,7 +137,7 @@ fn read_header(disk: &Disk, dir: &Path, number: u64) -> Result<Header, LogError>
     Ok(header)
 }
 
-/// A segment in memory; as large as its file and no larger.
+/// A segment read into memory. The buffer is never larger than the file.
 struct Segment {
     number: u64,
     path: PathBuf,
@@ -145,9 +145,9 @@ struct Segment {
     header: Header,
     bytes: Vec<u8>,
     first: u64,
-    /// The furthest that an intact frame says this segment was durable.
+    /// The highest durable offset that an intact frame records.
     claimed: u64,
-    /// Intact frames behind the first that is not.
+    /// The number of intact frames after the first damaged one.
     whole: u64,
 }
 
@@ -183,7 +183,7 @@ impl Segment {
         Ok(segment)
     }
 
-    /// Replays a segment that another follows: all of it was synced before the next got its name.
+    /// Replays a segment that is not the last. All of it was synced before the next one got its name.
     fn replay_to(
         &mut self,
         end: u64,
@@ -216,7 +216,7 @@ impl Segment {
         Ok(at)
     }
 
-    /// Visits frames until one is not intact, or `end` is reached, and says where.
+    /// Visits frames up to `end` or the first damaged one, and returns the offset reached.
     fn replay(
         &mut self,
         end: Option<u64>,
@@ -256,7 +256,7 @@ impl Segment {
         Ok(at)
     }
 
-    /// The place of an intact frame after `at` that says the segment was durable beyond `at`.
+    /// Finds an intact frame after `at` that proves the segment was durable beyond `at`.
     fn witness(&mut self, at: u64) -> Option<u64> {
         let mut offset = at;
         loop {
@@ -279,7 +279,7 @@ impl Segment {
         }
     }
 
-    /// Makes what was replayed durable and what follows it zeros, before anything is appended.
+    /// Makes the replayed frames durable and zeroes everything after them, before any append.
     fn settle(mut self, end: u64, recovered: &mut Recovered) -> Result<segment::Open, LogError> {
         let garbage = self
             .bytes
@@ -300,15 +300,15 @@ impl Segment {
             file: self.path.display().to_string(),
             source,
         };
-        // Written again, not only synced: if a sync of the process's earlier life failed, these pages may be
-        // clean in the page cache and absent on the disk (fsyncgate).
+        // Rewrite the frames before syncing. If a sync failed before the restart, these pages may be clean in the page
+        // cache but absent from the disk (fsyncgate).
         self.file
             .write_at(
                 self.claimed,
                 &self.bytes[self.claimed as usize..end as usize],
             )
             .map_err(io)?;
-        // Left-overs could become valid again behind a new frame of the same length as the torn one.
+        // Leftover frames would become valid again behind a new frame of the same length as the torn one.
         let zeros = vec![0; (garbage.saturating_sub(end)).min(1 << 20) as usize];
         let mut at = if planted!(TornTailStays) {
             garbage

@@ -1,4 +1,4 @@
-//! One segment: its name, its header, and how it comes into being.
+//! WAL segment files: naming, header format and creation.
 //!
 //! ```text
 //! 0   magic "QUORATEL"
@@ -21,12 +21,12 @@ pub(super) const HEADER: u64 = 40;
 const MAGIC: [u8; 8] = *b"QUORATEL";
 const VERSION: u32 = 1;
 const SUFFIX: &str = ".log";
-/// A segment that does not fit on the disk may be smaller by this factor.
+/// On a nearly full disk, a segment may be smaller by up to this factor.
 const SMALLEST: u64 = 64;
-/// A segment that has no name yet; of no worth after a crash.
+/// The temporary name of a segment being created. Recovery deletes it.
 pub(super) const UNFINISHED: &str = "next.tmp";
 
-/// What the header says.
+/// The segment header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub number: u64,
@@ -40,7 +40,7 @@ pub(super) struct Open {
     pub first: u64,
     pub end: u64,
     pub allocated: u64,
-    /// How far an intact, durable frame says that the segment is durable.
+    /// The durable offset recorded in an intact, durable frame.
     pub claimed: u64,
 }
 
@@ -67,7 +67,7 @@ impl Header {
         out
     }
 
-    /// `Err` says what is wrong.
+    /// Decodes and verifies a header.
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let Some(head) = bytes.first_chunk::<{ HEADER as usize }>() else {
             return Err(format!(
@@ -99,8 +99,8 @@ fn checksum(head: &[u8; HEADER as usize]) -> u32 {
     hasher.finalize()
 }
 
-/// Makes a segment: header and checkpoint are durable before it gets its name, and the name before it is used.
-/// So whatever is wrong with them later is damage, never a crash.
+/// Creates a segment. The header and checkpoint are durable before the rename, and the name is durable before use.
+/// Any later damage to them is therefore corruption and never a torn write.
 pub(super) fn make(
     disk: &Disk,
     dir: &Path,
@@ -110,7 +110,7 @@ pub(super) fn make(
     checkpoint: &[Vec<u8>],
 ) -> Result<Open, LogError> {
     let records: Vec<&[u8]> = checkpoint.iter().map(Vec::as_slice).collect();
-    // Room for several times the checkpoint, or a large one would make every batch begin a segment.
+    // Leave room for several checkpoints, or a large one would make every batch roll a new segment.
     let several = 4 * (HEADER + frame::frame_len(&records)?);
     let least = several.max(options.segment_bytes / SMALLEST);
     let mut allocated = several.max(options.segment_bytes);
@@ -138,7 +138,7 @@ pub(super) fn make(
                     claimed: first,
                 });
             }
-            // A member that is short of space takes no more writes of clients, and still has to vote and to follow.
+            // A member that is low on space refuses client writes, but must still vote and replicate.
             Err(full) if full.kind() == io::ErrorKind::StorageFull && allocated > least => {
                 allocated = (allocated / 4).max(least);
             }

@@ -1,7 +1,7 @@
-//! How far the log was durable, in a file beside it. Damage at a log's very end looks like a write that a crash tore:
-//! only another witness can tell. This one is written behind each sync and not synced itself, so it never says too
-//! much: after the death of a process it is exact, after a power loss it may be some seconds old, torn or not there.
-//! Who has nobody else to ask pays a second sync, and it is exact then, too: see [`Synced::vouch`].
+//! The recovery point: a file beside the log that records how far the log was synced. Without it, corruption at the very
+//! end would look like a torn write. It is written after each sync but not synced itself, so it never overstates. It is
+//! exact after a process kill, and may be seconds old, torn or missing after a power loss. A sole replica pays for a second
+//! sync to keep it exact: see [`RecoveryPointFile::checkpoint`].
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -11,24 +11,24 @@ use crate::bytes_le::{le32, le64};
 use crate::fs::{Disk, File};
 
 const NAME: &str = "synced";
-/// Segment, offset, and the CRC-32 of both: within one sector.
+/// Size of a slot: segment, offset and their CRC-32. It fits in one sector.
 const LEN: usize = 20;
-/// Where a second note is, in the next sector: a write that is torn must not take the durable note with it.
+/// Offset of the second slot. It is in the next sector, so that a torn write cannot destroy the durable slot.
 const SECOND: usize = 512;
 
-/// The file, open.
+/// The open recovery point file.
 pub struct Synced {
     path: PathBuf,
     file: Box<dyn File>,
-    /// Where the next note goes.
+    /// The offset of the slot to write next.
     at: usize,
 }
 
 impl Synced {
-    /// Opens the file, or makes it, and says what it holds; none if nobody can read that.
+    /// Opens or creates the file, and returns the recorded position if one is readable.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn open(disk: &Disk, dir: &Path) -> Result<(Self, Option<Position>), LogError> {
         let path = dir.join(NAME);
         let opened = match disk.open(&path) {
@@ -47,19 +47,19 @@ impl Synced {
         Ok((Self { path, file, at }, first.max(second)))
     }
 
-    /// The log is durable up to here.
+    /// Records, without a sync, that the log is durable up to `position`.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn note(&mut self, position: Position) -> Result<(), LogError> {
         let written = self.file.write_at(self.at as u64, &encode(position));
         written.map_err(|source| failed(&self.path, source))
     }
 
-    /// The same, durably: whatever happens, the next start knows that much.
+    /// Records `position` durably, so that the next start knows at least this much.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn vouch(&mut self, position: Position) -> Result<(), LogError> {
         self.note(position)?;
         let synced = self.file.sync();
@@ -68,10 +68,10 @@ impl Synced {
         Ok(())
     }
 
-    /// The log ends here from now on, though more was durable once: durably, so that no note of before says more.
+    /// Durably lowers the recovery point after a truncation, and discards any higher position.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn lower(&mut self, position: Position) -> Result<(), LogError> {
         self.at = 0;
         self.note(position)?;

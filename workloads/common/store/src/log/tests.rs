@@ -15,7 +15,7 @@ const SMALL: LogOptions = LogOptions {
     segment_bytes: 4096,
 };
 
-/// What a restart saw, in order.
+/// The records that recovery visited, in order.
 type Seen = Vec<(u64, Vec<u8>)>;
 
 fn open(disk: &MemFs) -> Result<(SegmentLog, Recovered, Seen), LogError> {
@@ -121,7 +121,7 @@ fn a_failed_sync_poisons_and_a_restart_does_not_trust_the_page_cache() {
     assert_eq!(
         records(&seen),
         [b"a"],
-        "what was shown once must be durable"
+        "a recovered record must be durable"
     );
 }
 
@@ -164,7 +164,7 @@ fn a_disk_without_room_for_a_whole_segment_gets_a_smaller_one() {
     let (mut log, _) = reopen().unwrap();
     assert_eq!(*seen.borrow(), [b"taken".to_vec()]);
     disk.fail_after(Some(10_000));
-    assert!(log.roll(&[]).is_err(), "a disk that is full stays full");
+    assert!(log.roll(&[]).is_err(), "the smallest segment does not fit either");
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn damage_that_a_later_batch_disproves_is_corruption() {
     assert!(disk.flip(&path, place, 3));
     disk.kill();
     let Err(LogError::Corrupt { file, offset, .. }) = open(&disk) else {
-        panic!("not told")
+        panic!("corruption was not reported")
     };
     assert!(file.ends_with("00000000000000000001.log") && offset <= place);
     disk.flip(&path, place, 3);
@@ -282,7 +282,7 @@ fn the_loss_of_the_last_segments_is_told() {
     for number in (1..=4).rev() {
         disk.remove(&segment::path(Path::new(DIR), number)).unwrap();
         let Err(LogError::Corrupt { file, why, .. }) = open(&disk) else {
-            panic!("the loss of segment {number} was not told")
+            panic!("the loss of segment {number} was not reported")
         };
         assert!(
             file.ends_with("00000000000000000004.log") && why.contains("missing"),
@@ -324,7 +324,7 @@ fn the_loss_of_what_was_synced_last_is_told_though_a_torn_write_looks_the_same()
         }
         for _ in 0..2 {
             let Err(LogError::Corrupt { offset, why, .. }) = open(&disk) else {
-                panic!("the loss was not told")
+                panic!("the loss was not reported")
             };
             assert_eq!(offset, before);
             assert!(why.contains("its end is lost"), "{why}");
@@ -352,8 +352,8 @@ fn a_file_that_says_less_or_nothing_of_what_was_synced_is_no_damage() {
     assert!(open(&disk).is_ok());
 }
 
-/// A crash at any write, sync or rename of a roll, then another after more was acknowledged: all of it is there, and
-/// the segment's loss is told.
+/// Crashes at any write, sync or rename of a roll, and again after another append. All synced records survive, and the
+/// loss of the last segment is detected.
 #[test]
 fn a_crash_amid_a_roll_leaves_a_log_whose_last_segment_is_known() {
     let (mut rolled, mut not) = (0, 0);
@@ -437,7 +437,7 @@ fn what_the_visitor_refuses_is_corruption() {
 }
 
 proptest! {
-    /// Damage is told, or it took the end: nothing else is ever read than what was appended.
+    /// Damage is either reported or truncates the tail. Recovery never returns a record that was not appended.
     #[test]
     fn no_bytes_make_it_panic(
         damage in prop::collection::vec((any::<Index>(), any::<Index>(), 0..8u8), 1..9),
@@ -453,7 +453,7 @@ proptest! {
         let files = disk.list(Path::new(DIR)).unwrap();
         for (file, at, bit) in damage {
             let file = Path::new(DIR).join(file.get(&files));
-            // What follows was allocated, and never written.
+            // The rest of the file is preallocated and was never written.
             let written = disk.durable_len(&file).unwrap().clamp(1, 200);
             disk.flip(&file, at.index(written as usize) as u64, bit);
         }

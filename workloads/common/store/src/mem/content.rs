@@ -1,4 +1,4 @@
-//! The bytes of a simulated file: what is written, what is durable, and what lies between.
+//! The contents of a simulated file: visible bytes, durable bytes and unsynced operations.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,7 +12,7 @@ const SECTOR: u64 = 512;
 pub(super) struct Content {
     live: Vec<u8>,
     durable: Vec<u8>,
-    /// What was done since the last sync, in order.
+    /// Operations since the last sync, in order.
     pending: Vec<Op>,
     /// Sectors that cannot be read.
     bad: BTreeSet<u64>,
@@ -66,7 +66,7 @@ impl Content {
         }
     }
 
-    /// A sync failed: nobody will write these pages again.
+    /// Drops the unsynced operations after a failed sync. They will never become durable.
     pub(super) fn lose(&mut self) {
         self.pending.clear();
     }
@@ -99,7 +99,7 @@ impl Content {
             self.live.clone_from(&self.durable);
             return;
         }
-        // Besides "anything goes", often all or nothing: the plain cases must not be rare.
+        // Often keep all or nothing, so that these simple cases are not rare.
         let fate = rng.u8(..6);
         let pick = |rng: &mut fastrand::Rng| match fate {
             0 => 0,
@@ -166,7 +166,7 @@ impl Op {
         }
     }
 
-    /// What it does to `len` bytes from `start`, in a file that is long enough; what lies beyond a length is zero.
+    /// Applies the operation to `len` bytes from `start`. `bytes` must be long enough; truncated bytes become zero.
     fn apply_within(&self, bytes: &mut [u8], start: u64, len: u64) {
         let end = (start + len).min(bytes.len() as u64);
         match self {

@@ -1,4 +1,4 @@
-//! A simulated disk: it keeps what is durable apart from what is only written, and fails on demand.
+//! A simulated disk that tracks which writes are durable and supports fault injection.
 
 mod content;
 mod names;
@@ -15,9 +15,8 @@ use names::{InodeId, Names};
 
 /// A disk in memory, shared by its clones. Deterministic: a [`MemFs::crash`] draws from the caller's generator only.
 ///
-/// What a crash keeps: synced bytes and names. Of what was not synced it keeps for each sector of 512 bytes some
-/// prefix of the writes to it (the last perhaps in part), some prefix of the changes of length, and in each folder
-/// some prefix of the changes of names.
+/// A crash keeps synced bytes and directory entries. Of the rest, it keeps a prefix of the writes to each 512-byte sector
+/// (the last one possibly torn), a prefix of the length changes, and a prefix of each directory's changes.
 #[derive(Clone, Default)]
 pub struct MemFs {
     inner: Arc<Mutex<Inner>>,
@@ -25,7 +24,7 @@ pub struct MemFs {
 
 struct Inner {
     names: Names<Content>,
-    /// Handles remember it: those of an earlier life are dead.
+    /// Incremented by each crash or kill, which invalidates older file handles.
     life: u64,
     available: u64,
     /// How many more bytes can be written before the disk is full.
@@ -34,7 +33,7 @@ struct Inner {
     counters: DiskCounters,
 }
 
-/// What a [`MemFs`] has done.
+/// I/O counters of a [`MemFs`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCounters {
     /// Syncs of files.
@@ -57,7 +56,7 @@ impl Default for Inner {
 }
 
 impl MemFs {
-    /// Power loss: see the type's documentation. Every open handle is dead, every pending fault is off.
+    /// Simulates power loss. Invalidates all open handles and clears pending faults.
     pub fn crash(&self, rng: &mut fastrand::Rng) {
         let mut inner = self.lock();
         inner.names.crash(rng);
@@ -67,7 +66,7 @@ impl MemFs {
         inner.failing_syncs = 0;
     }
 
-    /// The process dies and the machine lives: all that was written is there, synced or not; handles are dead.
+    /// Simulates a process kill. All writes remain visible, synced or not, and open handles become invalid.
     pub fn kill(&self) {
         self.lock().life += 1;
     }
@@ -77,7 +76,7 @@ impl MemFs {
         self.harm(path, |content| content.flip(offset, bit))
     }
 
-    /// From now on the sector of a durable byte cannot be read, whatever is written there. False if the file has no such byte.
+    /// Makes the sector of a durable byte permanently unreadable. False if the file has no such byte.
     pub fn spoil(&self, path: &Path, offset: u64) -> bool {
         self.harm(path, |content| content.spoil(offset))
     }
@@ -99,29 +98,29 @@ impl MemFs {
             .map_or(0, |content| content.durable_len()))
     }
 
-    /// The disk is full after so many more bytes; `None`: it is not.
+    /// Makes the disk full after `bytes` more bytes; `None` removes the limit.
     pub fn fail_after(&self, bytes: Option<u64>) {
         self.lock().room = bytes;
     }
 
-    /// The next so many syncs of files fail. What they should have made durable never becomes so, as on a Linux
-    /// that marks pages clean after a failed write-back.
+    /// Fails the next `count` file syncs. Their data never becomes durable, as on Linux, which marks pages clean after a
+    /// failed writeback.
     pub fn fail_syncs(&self, count: u32) {
         self.lock().failing_syncs = count;
     }
 
-    /// Sets what [`FileSystem::available`] answers.
+    /// Sets the value that [`FileSystem::available`] returns.
     pub fn set_available(&self, bytes: u64) {
         self.lock().available = bytes;
     }
 
-    /// What it has done so far.
+    /// The I/O counters.
     pub fn counters(&self) -> DiskCounters {
         self.lock().counters
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic of another thread in here leaves nothing half done that a test would trust.
+        // Ignore poisoning: a test in which another thread panicked here has already failed.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -1,4 +1,4 @@
-//! The names of a simulated disk: a tree of folders, each with its durable names and those it has now.
+//! The directory tree of a simulated disk. Each directory has visible and durable entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -11,7 +11,7 @@ const ROOT: InodeId = 0;
 pub(super) struct Names<F> {
     inodes: BTreeMap<InodeId, Inode<F>>,
     next: InodeId,
-    /// What was done since the folders concerned were synced, in order.
+    /// Changes whose directories have not been synced, in order.
     pending: Vec<Change>,
 }
 
@@ -23,7 +23,7 @@ enum Inode<F> {
     },
 }
 
-/// One atomic change: names of folders now mean these inodes, or none.
+/// One atomic change of directory entries: each name is set to an inode or removed.
 #[derive(Debug)]
 struct Change(Vec<(InodeId, String, Option<InodeId>)>);
 
@@ -88,7 +88,7 @@ impl<F> Names<F> {
                 None => {
                     let inode = self.add(Inode::folder());
                     self.change(vec![(folder, name, Some(inode))]);
-                    // Durable at once, as the seam promises.
+                    // Durable at once, as the `FileSystem` trait promises.
                     self.commit(folder);
                     inode
                 }
@@ -179,7 +179,7 @@ impl<F> Names<F> {
         Ok(())
     }
 
-    /// Of the changes not synced each folder keeps a prefix; a change of two folders is kept by both or by none.
+    /// Each directory keeps a prefix of its unsynced changes. A change to two directories is kept in both or in neither.
     pub(super) fn crash(&mut self, rng: &mut fastrand::Rng) {
         let mut cut: BTreeSet<InodeId> = BTreeSet::new();
         for change in std::mem::take(&mut self.pending) {
@@ -208,7 +208,7 @@ impl<F> Names<F> {
         self.inodes.retain(|inode, _| reachable.contains(inode));
     }
 
-    /// Makes the pending changes of a folder durable, and with them earlier ones that they rest on.
+    /// Makes a directory's pending changes durable, along with the earlier changes that they depend on.
     fn commit(&mut self, folder: InodeId) {
         let mut folders = BTreeSet::from([folder]);
         let mut chosen = Vec::new();

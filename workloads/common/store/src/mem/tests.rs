@@ -1,6 +1,6 @@
 use super::*;
 
-/// What any [`FileSystem`] must do while nothing crashes.
+/// Checks the crash-free contract of a [`FileSystem`].
 pub(crate) fn behaves(disk: &dyn FileSystem) {
     let path = Path::new;
     assert_eq!(disk.list(path("nowhere")).unwrap(), Vec::<String>::new());
@@ -26,7 +26,7 @@ pub(crate) fn behaves(disk: &dyn FileSystem) {
     file.set_len(2000).unwrap();
     assert_eq!(file.len().unwrap(), 2000);
     assert_eq!(file.read_at(3, &mut buf[..3]).unwrap(), 3);
-    assert_eq!(&buf[..3], b"a\0\0", "what lay beyond a cut is gone");
+    assert_eq!(&buf[..3], b"a\0\0", "truncated bytes read as zero");
     file.sync().unwrap();
     disk.create(path("a/b/one")).unwrap();
     disk.sync_dir(path("a/b")).unwrap();

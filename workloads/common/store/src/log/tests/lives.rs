@@ -1,8 +1,8 @@
-//! What becomes of a log on a disk that crashes, tears and flips.
+//! Randomized recovery tests on a disk with crashes, torn writes and bit flips.
 
 use super::*;
 
-/// Batches with what is known of them.
+/// The expected contents of the log.
 #[derive(Default)]
 struct Model {
     /// Segment and records of each batch that may still be there, in order.
@@ -23,7 +23,7 @@ impl Model {
             .collect()
     }
 
-    /// Takes over what a restart found; it must be a prefix of at least `least` batches, whole ones.
+    /// Checks that recovery found a prefix of at least `least` whole batches, and adopts it. Returns the number lost.
     fn accept(&mut self, seen: &Seen, least: usize, context: &str) -> usize {
         let found = records(seen);
         let mut rest = found.as_slice();
@@ -58,8 +58,7 @@ impl Model {
     }
 }
 
-/// Random lives on a disk that crashes, tears and flips: what was synced is there or missed, what was not is there
-/// in order or gone.
+/// Over random restarts, synced batches survive or are reported as corrupt. Unsynced ones survive in order or are lost.
 #[test]
 fn random_lives() {
     let (mut lost, mut torn, mut told, mut rolled) = (0, 0, 0, 0);
@@ -153,7 +152,7 @@ fn append_to(log: &mut SegmentLog, model: &mut Model, rng: &mut fastrand::Rng) -
     appended.is_err()
 }
 
-/// Flips a bit of what a log wrote before the border up to which damage is told.
+/// Flips a bit before the `proven` position, where damage must be detected.
 fn flip_proven(disk: &MemFs, proven: Position, rng: &mut fastrand::Rng) -> bool {
     let numbers: Vec<u64> = disk
         .list(Path::new(DIR))
