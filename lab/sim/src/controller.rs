@@ -1,14 +1,14 @@
-//! The StatefulSets' controller, as both worlds of the operator have it: it sees what changes some time later.
+//! Timing of the simulated StatefulSet controller, shared by both operator simulations. It observes changes with a lag.
 
 use fastrand::Rng;
 
-/// How long that may take, in milliseconds: one of these per seed.
+/// Maximum lag in milliseconds. Each seed picks one.
 const LAGS: [i64; 4] = [200, 200, 1000, 5000];
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Controller {
     lag: i64,
-    /// When it looks at what has changed.
+    /// When the controller next reconciles a change.
     looks_at: Option<i64>,
 }
 
@@ -20,7 +20,7 @@ impl Controller {
         }
     }
 
-    /// Whether it looks now: at a change some time after it, at once without `faults`, and now and then without one.
+    /// Whether to reconcile now: some time after a change (at once without `faults`), and every 2 s without one.
     pub fn is_due(&mut self, changed: bool, now: i64, faults: Option<&mut Rng>) -> bool {
         if changed && self.looks_at.is_none() {
             let lag = faults.map_or(0, |rng| rng.i64(0..=self.lag));
@@ -30,7 +30,7 @@ impl Controller {
         self.looks_at.map_or(unasked, |at| at <= now)
     }
 
-    /// What changed before this it has seen.
+    /// Records that all changes so far were reconciled.
     pub fn looks(&mut self) {
         self.looks_at = None;
     }

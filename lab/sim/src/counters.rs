@@ -1,11 +1,11 @@
-//! What a run of the operator reached.
+//! Coverage counters keyed by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use crate::runs::Count;
 
-/// How often each thing happened, by its name.
+/// How often each named event happened.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counters(BTreeMap<&'static str, u64>);
 
@@ -24,7 +24,7 @@ impl Counters {
         *self.0.entry(what).or_default() += u64::from(many);
     }
 
-    /// What of these never happened.
+    /// The names in `all` that were never counted.
     pub(crate) fn without(&self, all: impl Iterator<Item = &'static str>) -> Vec<&'static str> {
         let missing: BTreeSet<_> = all.filter(|what| !self.0.contains_key(what)).collect();
         missing.into_iter().collect()

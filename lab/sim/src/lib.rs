@@ -1,4 +1,4 @@
-//! Whole clusters in one thread, with faults from a seed.
+//! Deterministic simulation testing: whole clusters in one thread, with faults drawn from a seed.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cache;

@@ -1,4 +1,4 @@
-//! `quorate-sim`: simulations over many seeds.
+//! `quorate-sim`: runs simulations over many seeds.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -7,7 +7,7 @@ mod cli;
 use clap::{Parser, Subcommand};
 use quorate_sim::{Cache, Limits, Logs, operator, pools, raft};
 
-/// Runs whole clusters in one thread, with faults from a seed.
+/// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate-sim",
@@ -21,32 +21,32 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// A raft group of whole members: log, recovery, snapshots, sessions, membership.
+    /// Simulate a Raft group: WAL, recovery, snapshots, client sessions and membership changes.
     #[command(
         after_help = "Examples:\n  quorate-sim raft --seeds 10000\n  quorate-sim raft --seed 4711 --trace"
     )]
     Raft(cli::Arguments),
-    /// The operator with its real decisions against simulated members.
+    /// Simulate the operator's real reconcile logic against fake members.
     #[command(
         after_help = "Examples:\n  quorate-sim operator --seeds 10000\n  quorate-sim operator --seed 4711 --trace"
     )]
     Operator(cli::Arguments),
-    /// The operator with kinds that run nowhere: a pool of members without a group, and two pools beside each other.
+    /// Simulate the operator with test-only kinds: a pool without a Raft group, and two pools side by side.
     #[command(
         after_help = "Examples:\n  quorate-sim pools --seeds 10000\n  quorate-sim pools --seed 4711 --trace"
     )]
     Pools(cli::Arguments),
-    /// A cluster of caches: leases, replication, succession.
+    /// Simulate a Cache cluster: leases, replication and failover.
     #[command(
         after_help = "Examples:\n  quorate-sim cache --seeds 10000\n  quorate-sim cache --seed 4711 --trace"
     )]
     Cache(cli::Arguments),
-    /// A cluster of brokers that keep logs: replication, fail-over, producers, consumers.
+    /// Simulate a CommitLog cluster: replication, failover, producers and consumers.
     #[command(
         after_help = "Examples:\n  quorate-sim logs --seeds 10000\n  quorate-sim logs --seed 4711 --trace"
     )]
     Logs(cli::Arguments),
-    /// Members that keep limits together: owners, loans, gossip, hand-over.
+    /// Simulate a RateLimiter cluster: counter ownership, quota loans, gossip and handover.
     #[command(
         after_help = "Examples:\n  quorate-sim limits --seeds 10000\n  quorate-sim limits --seed 4711 --trace"
     )]

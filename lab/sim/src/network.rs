@@ -1,4 +1,4 @@
-//! The network between slots: it loses, repeats, delays and thereby reorders, and is cut, also in one direction.
+//! The simulated network. It drops, duplicates, delays and reorders messages, and supports one-way partitions.
 
 use std::collections::BTreeSet;
 
@@ -6,44 +6,44 @@ use fastrand::Rng;
 
 use crate::queue::{Time, ms};
 
-/// What a network does to messages, of a thousand each.
+/// Message fault rates, per thousand messages.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Odds {
-    /// They are lost.
+    /// Rate of dropped messages.
     pub lose: u64,
-    /// They come twice.
+    /// Rate of duplicated messages.
     pub repeat: u64,
-    /// They are very late.
+    /// Rate of long delays.
     pub delay: u64,
 }
 
-/// What happened to a message.
+/// A fault that happened to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Odd {
-    /// It was lost.
+    /// The message was dropped.
     Lost,
-    /// It comes twice.
+    /// The message is delivered twice.
     Twice,
-    /// It comes after one that was sent later.
+    /// The message arrives after one that was sent later.
     Late,
 }
 
 /// The links between all slots.
 #[derive(Debug)]
 pub struct Network {
-    /// From, to.
+    /// Cut links as `(from, to)`.
     cut: BTreeSet<(usize, usize)>,
     odds: Odds,
-    /// Messages on a link keep their order, as on a connection, except those that come twice or very late.
+    /// Links are FIFO like a connection, except for duplicates and long delays.
     ordered: bool,
-    /// When the latest message on a link comes, of all and of those in order.
+    /// The latest arrival time per link. `latest_ordered` counts only FIFO messages.
     latest: Vec<Time>,
     line: Vec<Time>,
     slots: usize,
 }
 
 impl Network {
-    /// A network with such faults.
+    /// A network between `slots` nodes with the given fault rates.
     pub fn new(slots: usize, odds: Odds, ordered: bool) -> Self {
         Network {
             cut: BTreeSet::new(),
@@ -55,7 +55,7 @@ impl Network {
         }
     }
 
-    /// When a message sent now comes: never, once or twice.
+    /// The arrival times of a message sent now: none, one or two.
     pub fn arrivals(
         &mut self,
         from: usize,
@@ -90,7 +90,7 @@ impl Network {
         arrivals
     }
 
-    /// Cuts all links between a side and the rest, in both directions or only out of it.
+    /// Partitions `side` from the rest, in both directions or only outbound.
     pub fn split(&mut self, side: &BTreeSet<usize>, both: bool) {
         for from in 0..self.slots {
             for to in 0..self.slots {
@@ -108,23 +108,23 @@ impl Network {
         self.cut.insert((from, to));
     }
 
-    /// Mends all cuts.
+    /// Restores all cut links.
     pub fn mend(&mut self) {
         self.cut.clear();
     }
 
-    /// From now on it is a good network.
+    /// Restores all links and stops all message faults.
     pub fn heal(&mut self) {
         self.mend();
         self.odds = Odds::default();
     }
 
-    /// Whether nothing comes from there to there.
+    /// Whether the link from `from` to `to` is cut.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.cut.contains(&(from, to))
     }
 
-    /// How long a message takes, and whether that is very long.
+    /// Draws a message delay, and whether it is a long one.
     fn delay(&self, rng: &mut Rng) -> (Time, bool) {
         let usual = 200 + rng.u64(..2000);
         match rng.u64(..1000) < self.odds.delay {

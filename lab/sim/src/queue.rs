@@ -1,4 +1,4 @@
-//! Simulated time: what happens next, and nothing else, moves the clock.
+//! The discrete event queue. Simulated time advances only when the next event is taken.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ pub const fn ms(milliseconds: u64) -> Time {
     milliseconds * 1000
 }
 
-/// Events in the order of their time, and of their making where times are equal.
+/// Events ordered by time, and by insertion order at equal times.
 #[derive(Debug)]
 pub struct Queue<E> {
     now: Time,
@@ -34,13 +34,13 @@ impl<E> Queue<E> {
         self.now
     }
 
-    /// Puts an event at a time, now at the earliest.
+    /// Schedules an event at `time`, or now if that is in the past.
     pub fn at(&mut self, time: Time, event: E) {
         self.made += 1;
         self.events.insert((time.max(self.now), self.made), event);
     }
 
-    /// Puts an event so much later than now.
+    /// Schedules an event `delay` from now.
     pub fn after(&mut self, delay: Time, event: E) {
         self.at(self.now + delay, event);
     }

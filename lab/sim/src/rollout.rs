@@ -1,22 +1,22 @@
-//! Upgrades by steps, as both worlds of the operator have them: what users say of them, and versions that answer badly.
+//! Canary rollouts, shared by both operator simulations: rollout policies, user responses and faulty versions.
 
 use fastrand::Rng;
 use serde_json::{Value, json};
 
 use crate::operator::nodes::BROKEN;
 
-/// How the names of versions end that answer one of five requests with an error, whoever was asked if they lead.
+/// Suffix of versions that fail one in five requests. If such a version leads, requests to every member fail.
 pub(crate) const ERRS: &str = "-errs";
 
-/// For how long users have a version analysed.
+/// The canary analysis period that simulated users configure.
 pub(crate) const ANALYSE_SECONDS: i64 = 10;
 
-/// Whether a version does not do.
+/// Whether a version is faulty.
 pub(crate) fn is_bad(version: &str) -> bool {
     version == BROKEN || version.ends_with(ERRS)
 }
 
-/// What a process has answered since it started.
+/// A process's request counters since it started.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Answered {
     pub requests: u64,
@@ -24,23 +24,23 @@ pub(crate) struct Answered {
 }
 
 impl Answered {
-    /// That of 200 ms, in which everybody is asked as much.
+    /// Adds 200 ms of traffic, which is equal for all members.
     pub fn more(&mut self, errs: bool) {
         self.requests += 10;
         self.errors += if errs { 2 } else { 0 };
     }
 }
 
-/// How members come to another version.
+/// The rollout policy that a simulated user configures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Policy {
-    /// Nothing is said of it.
+    /// No `spec.rollout`.
     None,
-    /// One after another; one that does not come up with it takes it back.
+    /// A rolling update with automatic rollback if a member does not come up.
     Automatic,
-    /// One is analysed first.
+    /// A canary with analysis.
     Analysed,
-    /// One is analysed first, and then the user looks at it.
+    /// A canary with analysis, followed by a pause for the user.
     Paused,
 }
 
@@ -50,7 +50,7 @@ impl Policy {
         all[rng.usize(..all.len())]
     }
 
-    /// Says it in a spec.
+    /// Writes the policy into a spec.
     pub fn say(self, spec: &mut Value) {
         let step = json!({ "members": 1, "analyseSeconds": ANALYSE_SECONDS, "pause": self == Policy::Paused });
         match self {
@@ -62,14 +62,15 @@ impl Policy {
         }
     }
 
-    /// Whether it finds out what a version answers.
+    /// Whether the policy analyses a canary.
     pub fn analyses(self) -> bool {
         matches!(self, Policy::Analysed | Policy::Paused)
     }
 }
 
-/// What a user says who is asked: what cannot be judged is judged again, unless all fail with it, and so is a good version that
-/// was taken back since its members fell. With the name under which that is counted.
+/// A user's response to a paused or rolled back rollout, with its counter name. The user promotes a good version, and
+/// retries one that was rolled back because its members crashed. A bad version is aborted if its requests fail, and
+/// retried if the analysis was inconclusive.
 pub(crate) fn answer(status: &Value, version: &str) -> Option<(&'static str, String)> {
     let progress = &status["rollout"]["progress"];
     let fails = || {

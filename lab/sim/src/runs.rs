@@ -1,4 +1,4 @@
-//! One seed, and many on all cores, whatever is simulated.
+//! The `Simulation` trait, and runners for one seed or for many in parallel.
 
 use std::fmt::{self, Display};
 use std::ops::Range;
@@ -7,57 +7,57 @@ use std::time::{Duration, Instant};
 
 use crate::seeds::{Bug, Failure, TWICE_EVERY, caught, checked, each};
 
-/// How often each thing happened.
+/// Coverage counters that can be merged across seeds.
 pub trait Count: Default + Display + Send {
     /// Adds those of another seed.
     fn merge(&mut self, other: &Self);
 }
 
-/// Something that is simulated.
+/// A deterministic simulation.
 pub trait Simulation {
     /// The subcommand.
     const NAME: &str;
     /// What the length of a simulation is counted in.
     const UNIT: &str;
-    /// What it counts.
+    /// Its coverage counters.
     type Counters: Count;
 
-    /// Runs one seed to its end. Where a property does not hold it may panic as well.
+    /// Runs one seed to its end. A violated property may also cause a panic.
     ///
     /// # Errors
     /// The first property that does not hold.
     fn simulate(seed: u64, print: bool) -> Result<Outcome<Self::Counters>, Failure>;
 
-    /// Everything that a long run must have reached and this one did not.
+    /// The coverage counters that a long run must reach and that are still zero.
     fn missing(counters: &Self::Counters) -> Vec<&'static str>;
 
     /// The bugs that can be planted in this build.
     fn bugs() -> Vec<Bug>;
 }
 
-/// What one seed came to.
+/// The result of one seed.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome<C> {
-    /// What it reached.
+    /// The coverage counters.
     pub counters: C,
     /// The fingerprint of its trace.
     pub hash: u64,
-    /// How long it took.
+    /// The length in [`Simulation::UNIT`].
     pub length: u64,
 }
 
-/// What many seeds came to.
+/// The combined result of many seeds.
 #[derive(Clone, Debug, Default)]
 pub struct Report<C> {
-    /// How many there were; one that ran twice counts once.
+    /// The number of distinct seeds run.
     pub seeds: u64,
     /// How many of them ran twice.
     pub twice: u64,
-    /// What they reached.
+    /// The merged coverage counters.
     pub counters: C,
-    /// How long they took together, and the longest of them.
+    /// The total length of all seeds.
     pub length: u64,
-    /// See above.
+    /// The length of the longest seed.
     pub longest: u64,
     /// How long the run took.
     pub elapsed: Duration,
@@ -71,8 +71,7 @@ pub fn run_seed<S: Simulation>(seed: u64, print: bool) -> Result<Outcome<S::Coun
     caught(seed, print, || S::simulate(seed, print))
 }
 
-/// Runs seeds on so many threads until one fails; begins none when it has run for `longest`. `progress` is told how many
-/// are done.
+/// Runs seeds on `threads` threads until one fails, and starts none after `longest`. `progress` receives the number done.
 ///
 /// # Errors
 /// The first property that does not hold.

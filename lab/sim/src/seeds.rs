@@ -1,4 +1,4 @@
-//! One seed after the other on all cores, until one breaks a property.
+//! Parallel seed search, determinism checks, panic capture and planted bugs.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -7,29 +7,29 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Once, PoisonError};
 
-/// Each of so many seeds is run twice, and both must have the same trace.
+/// One in this many seeds runs twice, and both runs must have the same trace.
 pub(crate) const TWICE_EVERY: u64 = 50;
 
-/// A seed that broke a property.
+/// A seed that violated a property.
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// The seed.
     pub seed: u64,
-    /// Which property, and how.
+    /// The violated property and the details.
     pub what: String,
 }
 
-/// A bug planted on purpose: it must be found, or the simulation looks for the wrong things.
+/// A planted bug. The simulation must find it, which shows that its checks work.
 pub struct Bug {
     /// Its name.
     pub name: String,
-    /// Puts it in place on this thread (true), or takes it away again.
+    /// Enables (true) or disables the bug on this thread.
     pub(crate) plant: Box<dyn Fn(bool) + Send + Sync>,
 }
 
 #[cfg(feature = "planted-bugs")]
 impl Bug {
-    /// One that a crate has, and how it is planted there.
+    /// Wraps a crate's bug and its `plant` function.
     pub(crate) fn of<B>(bug: B, plant: fn(Option<B>)) -> Self
     where
         B: Copy + std::fmt::Debug + Send + Sync + 'static,
@@ -41,7 +41,7 @@ impl Bug {
     }
 }
 
-/// All that is planted in these crates; nothing, in a build without that.
+/// All planted bugs of the given crates; empty without the `planted-bugs` feature.
 macro_rules! bugs_of {
     ($($of:ident),+) => {{
         #[cfg(not(feature = "planted-bugs"))]
@@ -62,7 +62,7 @@ impl std::fmt::Debug for Bug {
 }
 
 impl Bug {
-    /// Runs something on this thread with the bug in place.
+    /// Runs `run` on this thread with the bug enabled.
     pub fn with<T>(&self, run: impl FnOnce() -> T) -> T {
         (self.plant)(true);
         let done = run();
@@ -71,7 +71,7 @@ impl Bug {
     }
 }
 
-/// Runs seeds on so many threads until one fails; answers that failure, and how many were begun.
+/// Runs seeds on `threads` threads until one fails. Returns that failure and the number of seeds started.
 pub fn each(
     seeds: Range<u64>,
     threads: usize,
@@ -102,7 +102,7 @@ pub fn each(
     )
 }
 
-/// Runs a seed, now and then twice: then both must have left the same trace.
+/// Runs a seed, and for some seeds runs it again to check that the traces are equal.
 pub(crate) fn checked<T>(
     seed: u64,
     run: impl Fn() -> Result<T, Failure>,
@@ -120,7 +120,7 @@ pub(crate) fn checked<T>(
     Ok(outcome)
 }
 
-/// Runs a seed; a panic is a broken property too, and reported once, with its seed, not by every thread as it falls.
+/// Runs a seed and turns a panic into a [`Failure`], so that it is reported once with its seed and not by every thread.
 pub(crate) fn caught<T>(
     seed: u64,
     print: bool,
@@ -162,7 +162,7 @@ fn text(panic: &(dyn Any + Send)) -> String {
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without words").to_owned()
+    text.unwrap_or("a panic without a message").to_owned()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A hash of everything that happened, to show that a seed determines it, and the same in words when asked for.
+//! The event trace: a hash of all events for determinism checks, optionally printed as text.
 
 use crate::queue::Time;
 
@@ -11,7 +11,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// A trace that prints what happens, or does not.
+    /// Creates a trace. With `print`, events are also written to stdout.
     pub fn new(print: bool) -> Self {
         Trace {
             hash: 0xcbf2_9ce4_8422_2325,
@@ -20,7 +20,7 @@ impl Trace {
         }
     }
 
-    /// Takes down what happened: `what` are its numbers, `words` are only made when they are printed.
+    /// Records an event. `what` is hashed, and `describe` is called only when printing.
     pub fn event(&mut self, at: Time, what: &[u64], words: impl FnOnce() -> String) {
         self.events += 1;
         self.mix(at);

@@ -1,4 +1,4 @@
-//! Bugs are planted, and must be found: in a build of its own (`--features planted-bugs`).
+//! `--plant`: searches for seeds that expose planted bugs. Needs a build with `--features planted-bugs`.
 
 use std::ops::Range;
 use std::path::Path;
@@ -9,7 +9,7 @@ use quorate_sim::{Bug, Failure, Simulation, each, run_seed};
 use super::Arguments;
 use super::recorded::Recorded;
 
-/// Looks for the bug of this name, or for all, among these seeds; or first of all with the seed that found it before.
+/// Searches `seeds` for the named bug, or for all bugs. A recorded seed is tried first.
 pub fn hunt<S: Simulation>(
     arguments: &Arguments,
     name: &str,
@@ -94,7 +94,7 @@ fn with<S: Simulation>(bug: &Bug, seed: u64, trace: bool) -> Result<(), Failure>
 
 fn how_to_record<S: Simulation>(file: &Path) -> String {
     format!(
-        "record them anew: cargo run --profile fast --bin quorate-sim --features quorate-sim/planted-bugs -- {} --plant all --seeds 40000 --record {}",
+        "record them again: cargo run --profile fast --bin quorate-sim --features quorate-sim/planted-bugs -- {} --plant all --seeds 40000 --record {}",
         S::NAME,
         file.display()
     )

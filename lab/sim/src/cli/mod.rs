@@ -1,4 +1,4 @@
-//! `quorate-sim raft`, `operator` and `pools`: what they are asked, and what they print.
+//! Command line options and output shared by all `quorate-sim` subcommands.
 
 mod hunt;
 mod recorded;
@@ -14,38 +14,38 @@ use quorate_sim::{Failure, Simulation, run_seed, run_seeds};
 
 use hunt::hunt;
 
-/// With so many seeds everything that is counted must have been reached.
+/// A run with at least this many seeds must reach every coverage counter.
 const ENOUGH_SEEDS: u64 = 1000;
 
-/// What to run.
+/// Options of a simulation run.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// How many seeds to run.
+    /// Number of seeds to run.
     #[arg(long, default_value_t = 1000)]
     seeds: u64,
-    /// The first of them.
+    /// First seed to run.
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// Begin no other seed after so many seconds.
+    /// Start no further seeds after this many seconds.
     #[arg(long)]
     seconds: Option<u64>,
-    /// Run this seed only.
+    /// Run only this seed.
     #[arg(long, conflicts_with_all = ["seeds", "first"])]
     seed: Option<u64>,
-    /// Print everything that happens (with --seed).
+    /// Print every event (with --seed).
     #[arg(long, requires = "seed")]
     trace: bool,
-    /// How many threads to use; all cores by default.
+    /// Number of threads; all cores by default.
     #[arg(long)]
     threads: Option<usize>,
     /// Plant a known bug and search for it: its name, `all`, or `recorded` for those in the --recorded file (needs a build with
     /// --features planted-bugs).
     #[arg(long)]
     plant: Option<String>,
-    /// Look for each bug with the seed that this file names first, and then among the others (with --plant).
+    /// Try the seed that this file records for each bug before searching other seeds (with --plant).
     #[arg(long, value_name = "FILE", requires = "plant")]
     recorded: Option<PathBuf>,
-    /// Write down in this file which seed found which bug (with --plant).
+    /// Record in this file which seed found each bug (with --plant).
     #[arg(
         long,
         value_name = "FILE",
@@ -55,7 +55,7 @@ pub struct Arguments {
     record: Option<PathBuf>,
 }
 
-/// Runs it; an error when a property does not hold.
+/// Runs the simulation. Fails if a property is violated.
 pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
     let threads = arguments
         .threads
@@ -94,5 +94,5 @@ pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
 
 fn broken<S: Simulation, T>(Failure { seed, what }: Failure) -> Result<T> {
     let name = S::NAME;
-    bail!("seed {seed}: {what}\nsee it happen: quorate-sim {name} --seed {seed} --trace")
+    bail!("seed {seed}: {what}\nreproduce with: quorate-sim {name} --seed {seed} --trace")
 }

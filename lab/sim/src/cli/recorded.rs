@@ -1,4 +1,4 @@
-//! By which seed each planted bug was found last, in a file: a line `NAME SEED` each.
+//! The file of recorded seeds: one `NAME SEED` line for each planted bug, with the seed that last found it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 
 const HEADER: &str = "# By which seed each planted bug was found last (`quorate-sim --record`).\n";
 
-/// Seeds by the names of their bugs.
+/// Seeds by bug name.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Recorded(BTreeMap<String, u64>);
 
@@ -16,7 +16,7 @@ impl Recorded {
     pub fn read(file: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(file)
             .with_context(|| format!("cannot read {}", file.display()))?;
-        Self::parse(&text).with_context(|| format!("cannot understand {}", file.display()))
+        Self::parse(&text).with_context(|| format!("cannot parse {}", file.display()))
     }
 
     fn parse(text: &str) -> Result<Self> {
@@ -25,21 +25,21 @@ impl Recorded {
             let (name, seed) = line.split_once(' ')?;
             Some((name.to_owned(), seed.parse().ok()?))
         };
-        let seed = |line| seed(line).with_context(|| format!("`{line}` is no NAME SEED"));
+        let seed = |line| seed(line).with_context(|| format!("`{line}` is not of the form NAME SEED"));
         lines.map(seed).collect::<Result<_>>().map(Self)
     }
 
-    /// The seed that found it.
+    /// The seed that found `bug`.
     pub fn seed(&self, bug: &str) -> Option<u64> {
         self.0.get(bug).copied()
     }
 
-    /// Another has found it.
+    /// Records the seed that found `bug`.
     pub fn set(&mut self, bug: &str, seed: u64) {
         self.0.insert(bug.to_owned(), seed);
     }
 
-    /// Writes the file, in the order of these names; what is none of them is left out.
+    /// Writes the bugs named in `order`, in that order. Other entries are dropped.
     pub fn write(&self, file: &Path, order: &[&str]) -> Result<()> {
         std::fs::write(file, self.text(order))
             .with_context(|| format!("cannot write {}", file.display()))

@@ -1,4 +1,4 @@
-//! The administrator: brings the group to the wanted members, one change at a time, and replaces who is lost.
+//! The simulated administrator. It moves the group to the wanted membership one change at a time, and replaces lost members.
 
 use std::collections::BTreeSet;
 
@@ -10,15 +10,15 @@ use super::counters::Reached;
 use super::world::{Asker, Event, Phase, World};
 use crate::queue::{Time, ms};
 
-/// What the administrator wants and waits for.
+/// The administrator's desired membership and pending request.
 #[derive(Debug)]
 pub(super) struct Admin {
     /// The slots that shall hold voters.
     pub wanted: BTreeSet<usize>,
     pub bootstrapped: bool,
     waits: Option<(Ticket, Time)>,
-    /// Identities that it asked the group to let go of. They are never added again, as the operator never does: such a member
-    /// begins anew as soon as it hears that it is gone.
+    /// Identities whose removal was requested. Like the operator, it never adds them again, because such a member takes a
+    /// new identity as soon as it learns of its removal.
     let_go: BTreeSet<MemberId>,
 }
 
@@ -66,7 +66,7 @@ impl World {
         if let Change::Reconfigure { remove, .. } = &change {
             self.admin.let_go.extend(remove);
         }
-        // Now and then somebody decides on old news.
+        // Occasionally base the change on an outdated configuration.
         let expected = if self.rng.u8(..20) == 0 {
             expected.saturating_sub(1)
         } else {
@@ -98,7 +98,7 @@ impl World {
             Reply::Done => self.admin.bootstrapped = true,
             Reply::Refused(_) => self.counters.hit(Reached::ChangeRefused),
             Reply::Unknown => {}
-            reply => panic!("{reply:?} is no answer to a change"),
+            reply => panic!("{reply:?} is not a valid reply to a change"),
         }
     }
 
@@ -118,7 +118,7 @@ impl World {
         self.slots[slot].process.as_ref()?.groups.raft(GROUP)
     }
 
-    /// The identities that shall vote, as far as their slots have any.
+    /// The identities of the wanted slots that have one.
     pub(super) fn wanted_ids(&self) -> BTreeSet<MemberId> {
         self.admin
             .wanted
@@ -165,7 +165,7 @@ impl World {
         if promote.is_empty() && remove.is_empty() {
             return None;
         }
-        // While links stay cut, one by one could leave those who do not hear each other: no operator does that.
+        // During a partition, removing one at a time could leave voters that cannot reach each other. No operator does that.
         let remove = if self.phase == Phase::Standoff || self.rng.bool() {
             remove
         } else {
@@ -179,8 +179,7 @@ impl World {
         Some(Change::Reconfigure { promote, remove })
     }
 
-    /// A member that was removed is started again, and begins anew by itself. So does one that is damaged, once it was
-    /// asked to; or it gets an empty disk.
+    /// Restarts removed members, which then take a new identity. A damaged member is quarantined or gets an empty disk.
     fn restart_removed(&mut self) {
         for slot in 0..self.slots.len() {
             let Some(process) = &self.slots[slot].process else {
@@ -198,7 +197,7 @@ impl World {
                         self.ask(slot, Asker::Admin, Request::SetAside { incarnation });
                     }
                 }
-                // Whom it asks may be gone themselves, and then nobody tells it that it is none of them any more.
+                // A removed member may never learn of it if all its peers are gone too, so occasionally wipe it.
                 MemberState::Empty | MemberState::Running
                     if !self.is_let_go(slot) || self.rng.u8(..16) > 0 => {}
                 MemberState::Damaged | MemberState::Empty | MemberState::Running => {
@@ -212,7 +211,7 @@ impl World {
         self.watch_replacement();
     }
 
-    /// Whether it is wanted, and the group has let go of who it is.
+    /// Whether the slot is wanted but its identity was removed from the group.
     fn is_let_go(&self, slot: usize) -> bool {
         let configuration = self
             .leader()
@@ -226,7 +225,7 @@ impl World {
             })
     }
 
-    /// Whether the group has recovered from the last lost disk: then it may lose another.
+    /// Checks whether the last lost disk has been replaced. Only then may the nemesis destroy another.
     fn watch_replacement(&mut self) {
         let Some(lost) = self.nemesis.lost else {
             return;
@@ -244,7 +243,7 @@ impl World {
         }
     }
 
-    /// Other members are wanted.
+    /// Picks a new random set of wanted members.
     pub(super) fn change_wanted(&mut self) {
         if self.phase != Phase::Faults || self.nemesis.lost.is_some() {
             return;

@@ -1,5 +1,5 @@
-//! Every attempt at a write, at a session's opening or end and at a change of the members, and what was answered: what was
-//! refused never stands in the committed log, also where the client has given up, or has tried again.
+//! Checks that a refused request never appears in the committed log, even if its client timed out or retried. It tracks
+//! every attempt at a write, a session open or close, and a membership change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,29 +7,29 @@ use bytes::Bytes;
 use quorate_group_core::{Request, request_in};
 use quorate_raft::{Change, Configuration, Entry, Index, MemberId, Payload, Term, Ticket};
 
-/// How often each thing was asked for, refused and committed.
+/// Counts how often each operation was requested, refused and committed.
 #[derive(Debug, Default)]
 pub struct Attempts {
     effects: BTreeMap<What, Effect>,
     asked: BTreeMap<Ticket, What>,
     /// Committed entries are counted up to here.
     counted: Index,
-    /// The latest configuration among them, and where it stands.
+    /// The latest committed configuration and its index.
     configuration: (Index, Configuration),
 }
 
-/// What an entry of the log brings about.
+/// The operation that a request or log entry stands for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum What {
     Write(Bytes),
-    /// A session is opened that lives so long.
+    /// Opens a session with this lifetime.
     Open(u64),
     Close(u64),
-    /// The configuration that stands there is changed.
+    /// Changes the configuration at this index.
     Change(Index, Changed),
 }
 
-/// What is another in the next configuration.
+/// The difference between two configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Changed {
     added: BTreeSet<MemberId>,
@@ -52,7 +52,7 @@ impl Changed {
         }
     }
 
-    /// Nothing where a joint configuration is only left.
+    /// Empty if `new` only leaves joint consensus.
     fn between(old: &Configuration, new: &Configuration) -> Self {
         let stay = |configuration: &Configuration| &configuration.voters | &configuration.learners;
         Changed {
@@ -85,7 +85,7 @@ impl What {
 }
 
 impl Attempts {
-    /// A member is asked for something.
+    /// Records a request.
     pub fn ask(&mut self, ticket: Ticket, request: &Request) {
         if let Some(what) = What::asked(request.clone()) {
             self.effects.entry(what.clone()).or_default().asked += 1;
@@ -93,7 +93,7 @@ impl Attempts {
         }
     }
 
-    /// An attempt has no effect and will have none.
+    /// Records that a request was refused.
     pub fn refuse(&mut self, ticket: Ticket) {
         if let Some(what) = self.asked.get(&ticket)
             && let Some(effect) = self.effects.get_mut(what)
@@ -103,7 +103,7 @@ impl Attempts {
         }
     }
 
-    /// A member applies these entries.
+    /// Records the committed entries that a member applies.
     pub fn commit(&mut self, entries: &[Entry]) {
         for entry in entries {
             if entry.index <= self.counted {
@@ -128,7 +128,7 @@ impl Attempts {
         }
     }
 
-    /// Where what was asked stands in the committed log, each time.
+    /// Every position at which the request's operation was committed.
     pub fn places(&self, ticket: Ticket) -> &[(Index, Term)] {
         let effect = self.asked.get(&ticket).and_then(|it| self.effects.get(it));
         effect.map_or(&[][..], |effect| &effect.committed)
@@ -138,7 +138,7 @@ impl Attempts {
 fn check(what: &What, effect: &Effect) {
     assert!(
         effect.committed.len() + effect.refused <= effect.asked,
-        "answers: {what:?} was refused and stands in the log: {effect:?}"
+        "answers: {what:?} was refused but is in the log: {effect:?}"
     );
 }
 
@@ -165,7 +165,7 @@ mod tests {
         }
     }
 
-    /// A change is asked for so often, and its log stands just before it.
+    /// Requests the same change once per ticket, and commits the log up to just before it.
     fn asked(tickets: std::ops::Range<Ticket>) -> Attempts {
         let mut attempts = Attempts::default();
         let change = Change::Reconfigure {
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "was refused and stands in the log")]
+    #[should_panic(expected = "was refused but is in the log")]
     fn a_change_that_was_refused_and_is_made_is_found() {
         let mut attempts = asked(7..8);
         attempts.refuse(7);

@@ -1,5 +1,5 @@
-//! What a run reached. A simulation that never saw a snapshot installed has proved nothing about snapshots, so a
-//! run over many seeds fails when any of these stayed at zero.
+//! Coverage counters of the Raft simulation. A run that never installed a snapshot proves nothing about snapshots, so a
+//! long run fails if any counter stays at zero.
 
 use std::fmt;
 
@@ -7,17 +7,17 @@ use crate::runs::Count;
 
 macro_rules! reached {
     ($($name:ident: $text:literal,)*) => {
-        /// Something worth reaching.
+        /// An event that a long run must reach.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Reached {
             $(#[doc = $text] $name,)*
         }
 
         impl Reached {
-            /// All of them.
+            /// Every variant.
             pub const ALL: &[Reached] = &[$(Reached::$name,)*];
 
-            /// In words.
+            /// The description printed in reports.
             pub fn text(self) -> &'static str {
                 match self { $(Reached::$name => $text,)* }
             }
@@ -30,17 +30,17 @@ reached! {
     ConflictTruncated: "conflicts truncated",
     SnapshotTaken: "snapshots taken",
     SnapshotInstalled: "snapshots installed",
-    SuffixKept: "snapshots installed on a log that goes on behind them",
-    Covered: "snapshots installed over a command whose client waits",
-    CutBeyondSnapshot: "pieces of a snapshot sent when the log was cut beyond it",
+    SuffixKept: "snapshots installed with the log suffix kept",
+    Covered: "snapshots installed over a pending command",
+    CutBeyondSnapshot: "snapshot chunks sent after the log was compacted beyond the snapshot",
     JointEntered: "joint configurations entered",
     JointLeft: "joint configurations left",
-    LeaderLeft: "joint configurations left by the leader itself",
+    LeaderLeft: "joint configurations that removed the leader",
     ConfigurationRolledBack: "configurations rolled back with their entry",
     LearnerAdded: "learners added",
     Promoted: "learners promoted",
     Removed: "members removed",
-    StoodAside: "removed members that set their data aside",
+    StoodAside: "removed members that quarantined their data",
     Restart: "restarts",
     TornTail: "restarts with a torn tail",
     TornBefore: "torn tails with a whole frame behind the tear",
@@ -49,28 +49,28 @@ reached! {
     CrashInTask: "crashes in the middle of a task on the state",
     FailedSync: "failed fsyncs that ended the process",
     StuckSync: "fsyncs that took longer than an election",
-    FrozenDisk: "disks that stood still for a while",
-    HandedOverStill: "leaderships handed over since the disk stood still",
-    HandedOverFull: "leaderships handed over since the disk was full",
-    HandedOverSlow: "leaderships handed over since the disk was slow",
-    GreyFailure: "leaders that were heard and could not work, and gave way",
-    GreyOutage: "groups whose disks were all as bad, and that kept their leader",
+    FrozenDisk: "disks that stalled temporarily",
+    HandedOverStill: "leadership transfers because of a stalled disk",
+    HandedOverFull: "leadership transfers because of a full disk",
+    HandedOverSlow: "leadership transfers because of a slow disk",
+    GreyFailure: "leaders replaced after a gray failure",
+    GreyOutage: "gray failures on all disks, without a transfer",
     Damaged: "members that reported damage",
-    SetAside: "damaged members that set their data aside",
+    SetAside: "damaged members that quarantined their data",
     Replaced: "damaged or lost members replaced",
     DiskLost: "disks lost",
-    FollowerFull: "rounds in which a follower takes nothing in before it has applied",
-    Paused: "members stopped for a while",
+    FollowerFull: "rounds in which a follower refused entries because of its apply backlog",
+    Paused: "process pauses",
     Partition: "partitions",
     ClockJumped: "clocks that jumped ahead",
     OneWay: "links cut in one direction only",
-    Standoff: "links cut for seconds",
-    ShrunkApart: "groups that became one member and grew while links were cut",
-    SteppedDown: "leaders that stepped down as no quorum answered",
+    Standoff: "long partial partitions",
+    ShrunkApart: "groups that shrank to one member and regrew during a partition",
+    SteppedDown: "leaders that stepped down through check quorum",
     MessageLost: "messages lost",
     MessageTwice: "messages delivered twice",
     MessageLate: "messages delivered late, after newer ones",
-    Transferred: "leaderships handed over",
+    Transferred: "requested leadership transfers",
     TransferFailed: "transfers that ran out of time or were refused",
     ChangeRefused: "changes refused",
     ReadByLeader: "linearizable reads served by the leader",
@@ -78,16 +78,16 @@ reached! {
     StaleRead: "stale reads with a bound",
     Written: "writes answered",
     Forwarded: "writes answered through another member than the leader",
-    RetryAnswered: "session writes retried and answered with the first answer",
+    RetryAnswered: "session writes retried and answered from the session cache",
     SessionExpired: "sessions expired",
     ConditionFailed: "writes refused by their condition",
     Refused: "requests refused",
     Unknown: "requests with an unknown outcome",
-    ReadOnly: "writes refused for want of disk space",
-    SegmentDropped: "segments of the log dropped",
+    ReadOnly: "writes refused for lack of disk space",
+    SegmentDropped: "WAL segments dropped",
 }
 
-/// How often each was reached.
+/// The count of each [`Reached`] event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counters([u64; Reached::ALL.len()]);
 
@@ -108,7 +108,7 @@ impl Counters {
         self.0[what as usize]
     }
 
-    /// What was never reached.
+    /// The events that were never reached.
     pub fn missing(&self) -> Vec<Reached> {
         Reached::ALL
             .iter()

@@ -1,4 +1,4 @@
-//! Carrying out what members ask for: writes, messages, tasks, answers.
+//! Executes the members' effects in the simulation: WAL writes, messages, tasks and replies.
 
 use bytes::Bytes;
 use quorate_group_core::{
@@ -12,7 +12,7 @@ use super::world::{Asker, Event, Phase, World};
 use crate::network::Odd;
 use crate::queue::{Time, ms};
 
-/// How often is looked whether a disk works again.
+/// How often a stalled disk is polled.
 const THAW: Time = ms(10);
 
 impl World {
@@ -68,7 +68,7 @@ impl World {
         }
     }
 
-    /// Hands everything that waits to the log, as the shell's writer thread does: one write, one sync.
+    /// Appends all queued records and schedules one sync, like the runtime's writer thread.
     fn write(&mut self, slot: usize) {
         let now = self.now();
         let place = &mut self.slots[slot];
@@ -148,7 +148,7 @@ impl World {
         self.write(slot);
     }
 
-    /// The log cannot be trusted to go on: the process ends, as the shell's does.
+    /// Ends the process after a WAL failure, as the runtime does, and schedules a restart.
     fn disk_failed(&mut self, slot: usize) {
         self.kill(slot, false);
         self.slots[slot].disk.fail_syncs(0);
@@ -165,13 +165,13 @@ impl World {
         };
         assert!(
             process.log.is_some() || !commits(message),
-            "{} is damaged and says {message:?}",
+            "{} is damaged but sends {message:?}",
             place.name
         );
         if let Some((term, candidate)) = vote_in(message, from, to) {
             assert!(
                 place.mirror.has_voted(term, candidate),
-                "durability: {} speaks of its vote for {candidate} in term {term}, which is not on its disk",
+                "durability: {} sends its vote for {candidate} in term {term}, which is not on its disk",
                 place.name
             );
         }
@@ -361,7 +361,7 @@ impl World {
         }
     }
 
-    /// What a snapshot finds where it is installed: a log that goes on behind it, clients that wait for what it covers.
+    /// Counts whether an installed snapshot keeps a log suffix or covers a pending command.
     fn count_install(&mut self, slot: usize, meta: &SnapshotMeta) {
         let Some(raft) = self.raft(slot) else { return };
         let agrees = raft.term_at(meta.index) == Some(meta.term);
@@ -404,7 +404,7 @@ impl World {
     }
 }
 
-/// The vote that a message rests on: a candidate's own, or the one that it gives.
+/// The vote that a message depends on: a candidate's own, or a granted one.
 fn vote_in(message: &PeerMessage, from: MemberId, to: MemberId) -> Option<(Term, MemberId)> {
     let PeerBody::Raft(message) = &message.body else {
         return None;
@@ -419,7 +419,7 @@ fn vote_in(message: &PeerMessage, from: MemberId, to: MemberId) -> Option<(Term,
     }
 }
 
-/// What a member that cannot trust its disk must not say.
+/// Whether the message makes a promise that a damaged member must not make.
 fn commits(message: &PeerMessage) -> bool {
     let PeerBody::Raft(message) = &message.body else {
         return false;

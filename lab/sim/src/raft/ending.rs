@@ -1,5 +1,5 @@
-//! Faults end, and progress is demanded: the group comes to the wanted members, every client gets on, nobody waits
-//! for an answer, and all members end in the same state.
+//! Liveness checks after the faults end: the group reaches the wanted membership, every client makes progress, every
+//! request is answered, and all members converge on the same state.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::GROUP;
 use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
 
-/// How long the group may take to recover, and then to come to rest.
+/// How long each recovery phase may take.
 const PATIENCE: Time = ms(15_000);
 
 impl World {
@@ -52,7 +52,7 @@ impl World {
         self.queue.after(ms(20), Event::Check);
     }
 
-    /// The wanted members vote, and somebody leads them.
+    /// Describes what is missing, unless the group has a leader and exactly the wanted voters.
     pub(super) fn not_whole(&self) -> Option<String> {
         let Some(leader) = self.leader().and_then(|slot| self.raft(slot)) else {
             return Some("there is no leader".into());
@@ -79,7 +79,7 @@ impl World {
             .iter()
             .find(|client| client.reads_done < 1 || client.writes_done < 1);
         self.not_whole()
-            .or_else(|| stuck.map(|client| format!("a client gets nothing done: {client:?}")))
+            .or_else(|| stuck.map(|client| format!("a client makes no progress: {client:?}")))
     }
 
     fn not_at_rest(&self) -> Option<String> {

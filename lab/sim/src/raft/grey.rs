@@ -1,5 +1,5 @@
-//! Grey failures: a leader that is heard and cannot work, while all else is well. Another must lead before long, and clients
-//! get on while the failure lasts. Where everybody's disk is as bad, nobody is better: the group keeps its leader.
+//! Gray failures: the leader still sends heartbeats but its disk is bad. Another member must take over, and clients must
+//! make progress while the fault lasts. If all disks are equally bad, the group must keep its leader.
 
 use fastrand::Rng;
 use quorate_group_core::{Ailment, Input};
@@ -10,59 +10,59 @@ use super::process::{CLOCK_SPEEDS, STILL_MS};
 use super::world::{Phase, World};
 use crate::queue::{Time, ms};
 
-/// What a disk does.
+/// A disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {
-    /// Nothing that it is given comes back.
+    /// No I/O completes.
     Frozen,
-    /// The log is written, the state stands still.
+    /// WAL writes complete, but state I/O stalls.
     FrozenState,
-    /// It has no room.
+    /// Free space is below the reserve.
     Full,
-    /// It takes many times as long as usual.
+    /// I/O takes many times longer than usual.
     Slow,
 }
 
-/// What ails the group.
+/// The gray failure of a seed.
 #[derive(Clone, Copy, Debug)]
 pub struct Grey {
     disk: Disk,
-    /// Everybody's disk, not the leader's alone.
+    /// Affects every member's disk, not only the leader's.
     everywhere: bool,
 }
 
 impl Grey {
-    /// Half of the seeds have one.
+    /// Draws a gray failure for half of the seeds.
     pub fn draw(rng: &mut Rng) -> Option<Self> {
         let disks = [Disk::Frozen, Disk::FrozenState, Disk::Full, Disk::Slow];
         let disk = disks[rng.usize(..disks.len())];
-        // How slow a disk seems differs too much in so short a time.
+        // Measured latencies vary too much in so short a run for all disks to look equally slow.
         let everywhere = rng.u8(..4) == 0 && disk != Disk::Slow;
         rng.bool().then_some(Grey { disk, everywhere })
     }
 }
 
-/// Who is ill, and since when.
+/// A gray failure in progress.
 #[derive(Debug)]
 pub(super) struct Patient {
-    /// Who led when it began.
+    /// The leader's slot when the failure began.
     leader: usize,
-    /// The leader's disk is as bad as the others' only now: they had time to say so.
+    /// Whether the leader's disk has the fault yet. It may come late, so that the others have time to report theirs.
     ill: bool,
     grey: Grey,
 }
 
-/// A group whose disks are all bad is looked at for so long.
+/// How long a group whose disks are all bad is observed.
 const WATCHED: Time = ms(1500);
-/// So much earlier than the leader's the others' disks are full: whoever is full first is right to hand over.
+/// The followers' disks fill up this much earlier, because a leader that is full first is right to transfer.
 const EARLIER: Time = ms(200);
-/// Nobody can have found out sooner that its disk stands still, on the fastest clock.
+/// The earliest time at which a stall can be detected, on the fastest clock.
 const STILL_AT_LEAST: Time = ms(STILL_MS * 1000 / CLOCK_SPEEDS.end);
 const FOR_EVER: Time = Time::MAX;
 
 impl World {
     pub(super) fn begin_grey(&mut self) {
-        // Two cannot do without one of them.
+        // A group of two cannot make progress without both members.
         let grey = self.swarm.grey.filter(|_| self.admin.wanted.len() > 2);
         let (Some(grey), Some(leader)) = (grey, self.leader()) else {
             return self.enter(Phase::Draining);
@@ -90,7 +90,7 @@ impl World {
         }
     }
 
-    /// What is still to come.
+    /// Describes what must still happen in this phase, if anything.
     pub(super) fn not_given_way(&mut self) -> Option<String> {
         let passed = self.now() - self.phase_since;
         let patient = self.patient.as_mut()?;
@@ -100,18 +100,18 @@ impl World {
                 patient.ill = true;
                 self.sicken(leader, grey.disk);
             }
-            return (passed < WATCHED).then(|| "it is being looked at".into());
+            return (passed < WATCHED).then(|| "the observation period is not over".into());
         }
         if self.leader() == Some(leader) {
             return Some(format!(
-                "{} leads on, and its disk is {:?}",
+                "{} still leads although its disk is {:?}",
                 self.slots[leader].name, grey.disk
             ));
         }
         let stuck = self.clients.iter().find(|client| client.writes_done < 1);
         stuck.map(|client| {
             format!(
-                "one disk is {:?}, and a client gets nothing done: {client:?}",
+                "one disk is {:?}, and a client makes no progress: {client:?}",
                 grey.disk
             )
         })
@@ -128,15 +128,15 @@ impl World {
         self.enter(Phase::Draining);
     }
 
-    /// A member hands over since it is not fit to lead.
+    /// Counts an automatic leadership transfer and checks that it is justified.
     pub(super) fn hands_over(&mut self, slot: usize, to: MemberId, ailment: Ailment) {
         self.counters.hit(match ailment {
             Ailment::Still => Reached::HandedOverStill,
             Ailment::Full => Reached::HandedOverFull,
             Ailment::Slow => Reached::HandedOverSlow,
         });
-        // Who was slow, or stood still, before it began is found out now, whatever the disks have come to since. And who
-        // leads in between does well to hand back to the one that has room left, as far as it has heard.
+        // A slowness or stall from before this phase may be detected only now. An interim leader may also rightly transfer
+        // back to a member that it last heard had space.
         let since = self.now() - self.phase_since;
         let before = match ailment {
             Ailment::Still => since < STILL_AT_LEAST,
@@ -144,13 +144,13 @@ impl World {
             Ailment::Slow => true,
         };
         let everywhere = |patient: &Patient| patient.grey.everywhere && !before;
-        // A disk that was given nothing to do shows nothing: only who knows of its own ailment could have told it.
+        // An idle disk shows no fault, so only a transferee that knows of its own degradation could have reported it.
         let successor = self.slots.iter().find(|place| place.identity == Some(to));
         let process = successor.and_then(|place| place.process.as_ref());
         let knows = process.is_some_and(|process| process.groups.ailment() >= Some(ailment));
         assert!(
             !(knows && self.patient.as_ref().is_some_and(everywhere)),
-            "hand-overs: {} hands over, being {ailment:?}, although no disk is better",
+            "transfers: {} transfers leadership as {ailment:?}, although no disk is better",
             self.slots[slot].name
         );
     }

@@ -1,4 +1,4 @@
-//! Whom a member hears: a leader that hears no quorum cannot know that it still leads, and must not go on.
+//! Verifies check quorum: a leader that hears from no quorum must step down.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,24 +9,24 @@ use super::counters::{Counters, Reached};
 use super::oracle::is_quorum;
 use super::process::ELECTION_MS;
 
-/// So long a leader may hear no quorum: several election timeouts.
+/// How long a leader may go without hearing a quorum.
 const DEAF: Duration = Duration::from_millis(3 * ELECTION_MS);
 
-/// Times are by the member's own clock.
+/// Tracks when one member last heard from each peer, on its own clock.
 #[derive(Debug, Default)]
 pub struct Hearing {
     heard: BTreeMap<MemberId, Duration>,
-    /// Which term it leads, and since when.
+    /// The term that it leads, and since when.
     leads: Option<(Term, Duration)>,
 }
 
 impl Hearing {
-    /// Something came from a member.
+    /// Records a message from a peer.
     pub fn hears(&mut self, from: MemberId, clock: Duration) {
         self.heard.insert(from, clock);
     }
 
-    /// The member ended a round.
+    /// Checks the member after a round.
     pub fn check(&mut self, raft: &Raft, clock: Duration, counters: &mut Counters) {
         let before = self.leads.take();
         let heard = |id: &MemberId| {

@@ -1,4 +1,4 @@
-//! What a member's log must hold after a crash, kept beside the code that holds it.
+//! A reference model of a member's WAL, used to check what survives a crash.
 
 use std::collections::BTreeMap;
 
@@ -40,8 +40,8 @@ impl Image {
         }
     }
 
-    /// Whether a member that started from this image may look like `raft`. It may have less at its front
-    /// (compaction), and a later term without a vote (known from its entries or its state).
+    /// Whether `raft` could have been recovered from this image. Its log may start later because of compaction, and it may
+    /// have a higher term without a vote, learned from its entries or its state.
     fn explains(&self, raft: &Raft) -> bool {
         let vote = raft.vote();
         let same = vote == self.vote;
@@ -72,12 +72,12 @@ impl Image {
 }
 
 impl Mirror {
-    /// Records were appended.
+    /// Records an append.
     pub fn append(&mut self, records: &[Record]) {
         self.pending.extend_from_slice(records);
     }
 
-    /// They are durable. Answers the entries among them.
+    /// Marks the appended records as durable, and returns their entries.
     pub fn sync(&mut self) -> Vec<(Index, Term)> {
         let mut entries = Vec::new();
         for record in self.pending.drain(..) {
@@ -89,14 +89,14 @@ impl Mirror {
         entries
     }
 
-    /// Whether a crash now could not make the member vote for another in that term.
+    /// Whether the vote is durable, so that a crash cannot make the member vote for another candidate in `term`.
     pub fn has_voted(&self, term: Term, candidate: MemberId) -> bool {
         let vote = self.durable.vote;
         vote.term > term || (vote.term == term && vote.voted_for == Some(candidate))
     }
 
-    /// After a restart: what was durable is there, and of what was not some prefix. Goes on from what was found,
-    /// which is durable by now; answers the entries in it.
+    /// Checks that a restart recovered all durable records plus a prefix of the others. Adopts the result as durable and
+    /// returns its entries.
     pub fn restart(&mut self, raft: Option<&Raft>) -> Vec<(Index, Term)> {
         let mut image = self.durable.clone();
         let Some(raft) = raft else {

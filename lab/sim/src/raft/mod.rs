@@ -1,17 +1,17 @@
-//! A raft group of whole members (core, log, recovery, snapshots, sessions, state) in one thread, with faults from
-//! a seed.
+//! Simulates a Raft group of complete members (consensus, WAL, recovery, snapshots, sessions and state) in one thread, with
+//! faults drawn from a seed.
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `swarm` | which faults this seed has |
+//! | `swarm` | the faults that a seed enables |
 //! | `process` | members with their disks |
-//! | `world`, `effects` | the event loop; carrying out what members ask for |
-//! | `admin`, `nemesis` | who mends the group, who breaks it |
-//! | `raft_cluster` | the state machine that is run, and its clients |
-//! | `oracle`, `mirror`, `attempts`, `hearing` | what must be true |
-//! | `standoff`, `ending` | links stay cut, and a leader is demanded; faults end, and progress is demanded |
-//! | `grey` | a leader that is heard and cannot work |
-//! | `counters`, `runs` | what was reached; many seeds |
+//! | `world`, `effects` | the event loop; executing the members' effects |
+//! | `admin`, `nemesis` | membership changes and repair; fault injection |
+//! | `raft_cluster` | the key-value state machine and its clients |
+//! | `oracle`, `wal_model`, `attempts`, `check_quorum` | safety checks |
+//! | `partial_partition`, `liveness` | availability during a partition; progress after the faults end |
+//! | `gray_failure` | a leader that sends heartbeats but has a bad disk |
+//! | `counters`, `runs` | coverage counters; the `Simulation` implementation |
 
 mod admin;
 mod attempts;
@@ -37,7 +37,7 @@ use quorate_group_core::GroupId;
 pub use counters::{Counters, Reached};
 use raft_cluster::{Client, NotedMachine, Op, Order};
 
-/// See [`crate::Simulation`].
+/// The Raft group simulation.
 #[derive(Debug)]
 pub struct Raft;
 

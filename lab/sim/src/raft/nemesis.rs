@@ -1,4 +1,4 @@
-//! Who breaks things, as far as the swarm allows and the group must survive.
+//! Fault injection, limited to the faults that the seed enables and that the group must survive.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use super::swarm::MAX_MEMBERS;
 use super::world::{Asker, Event, Phase, World};
 use crate::queue::{Time, ms};
 
-/// What the nemesis remembers.
+/// The fault injector's state.
 #[derive(Debug, Default)]
 pub(super) struct Nemesis {
-    /// The identity whose disk was damaged or lost and that was not replaced yet: one at a time.
+    /// The identity whose disk is damaged or lost and not yet replaced. There is at most one.
     pub lost: Option<MemberId>,
     read_only: BTreeSet<usize>,
     /// When clocks jumped.
@@ -25,7 +25,7 @@ pub(super) struct Nemesis {
 }
 
 impl Nemesis {
-    /// How many clocks have jumped since then.
+    /// The number of clock jumps since `time`.
     pub fn jumps_since(&self, time: Time) -> u64 {
         self.jumps.iter().filter(|jump| **jump >= time).count() as u64
     }
@@ -61,7 +61,7 @@ impl World {
             11 if self.swarm.transfers => self.transfer(slot),
             12 if self.swarm.skew => self.jump_clock(slot),
             13 => self.minor(slot),
-            // Behind a slow sync much waits to be written at once; then the power goes.
+            // Let writes pile up behind a slow sync, then cut the power.
             14 if self.swarm.crashes && self.swarm.power_losses => {
                 self.slots[slot].slow_until = self.now() + ms(200);
                 self.slots[slot].tears = true;
@@ -71,7 +71,7 @@ impl World {
     }
 
     fn crash(&mut self, slot: usize) {
-        // Half of the time somebody with a write under way, so that there is something to tear.
+        // Half of the time, pick a member with a write in flight, so that it can be torn.
         let writes = |place: &Slot| {
             place
                 .process
@@ -86,7 +86,7 @@ impl World {
         let slot = busy.unwrap_or(slot);
         let power_loss = self.swarm.power_losses && self.rng.bool();
         self.kill(slot, power_loss);
-        // What a tear left behind shows when the next life ends soon, too.
+        // Leftovers of a torn write only show if the member crashes again soon.
         let again = self.rng.u8(..3) == 0;
         let pause = ms(self.rng.u64(..if again { 20 } else { 600 }));
         self.queue.after(pause, Event::Start { slot });
@@ -131,7 +131,7 @@ impl World {
         }
         self.network.split(&side, true);
         if self.swarm.membership && self.swarm.impatient && self.rng.bool() {
-            // Somebody mends what would have mended itself: changes that reach a part of the group.
+            // Change the membership during the partition, so that the change reaches only part of the group.
             self.change_wanted();
         }
         self.mend_later();
@@ -165,7 +165,7 @@ impl World {
         self.slots[slot].paused_until = self.now() + ms(self.rng.u64(20..700));
     }
 
-    /// As after a pause of a whole machine that its clock makes up for.
+    /// Jumps a clock forward, as after a pause of the whole machine.
     fn jump_clock(&mut self, slot: usize) {
         let now = self.now();
         let by = 1 << self.rng.u32(..22);
@@ -217,12 +217,12 @@ impl World {
                 self.counters.hit(Reached::TransferFailed)
             }
             Reply::Done | Reply::Unknown => {}
-            reply => panic!("{reply:?} is no answer to a transfer or a snapshot"),
+            reply => panic!("{reply:?} is not a valid reply to a transfer or a snapshot"),
         }
     }
 
-    /// A group of 2f+1 survives the loss of one disk while all others are well; the next must wait until the lost
-    /// member has been replaced.
+    /// Damages or destroys one disk. The group survives this only while all other members are healthy, so the next loss
+    /// waits until this member is replaced.
     fn damage(&mut self, slot: usize) {
         if !self.may_lose(slot) {
             return;
@@ -262,7 +262,7 @@ impl World {
         let Ok(len) = disk.durable_len(&file) else {
             return;
         };
-        // Beyond this a flipped bit cannot be told from a torn write: no code could survive it.
+        // Beyond the proven position, a bit flip is indistinguishable from a torn write.
         let last = file.extension().is_some_and(|extension| extension == "log")
             && file
                 .file_stem()
@@ -284,7 +284,7 @@ impl World {
         let settled =
             raft.is_ready() && raft.configuration_committed() && !configuration.is_joint();
         let well = configuration.voters == self.wanted_ids() && configuration.voters.len() >= 3;
-        // Whoever is not a member has nothing to lose; whoever follows an older configuration might decide by it.
+        // Every voter must be on the current configuration, or it might decide by an older one.
         let agreed = (0..self.slots.len())
             .filter_map(|slot| self.raft(slot))
             .all(|other| {
@@ -298,7 +298,7 @@ impl World {
         self.nemesis.lost.is_none() && settled && well && agreed && all_up && member
     }
 
-    /// Whatever was broken for a time works again.
+    /// Clears all temporary faults and restarts stopped members.
     pub(super) fn mend_members(&mut self) {
         for slot in 0..self.slots.len() {
             let place = &mut self.slots[slot];

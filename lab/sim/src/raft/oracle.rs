@@ -9,14 +9,14 @@ use quorate_raft::{Body, Configuration, Entry, Index, MemberId, Payload, Raft, R
 use crate::raft::counters::{Counters, Reached};
 use crate::trace::fingerprint;
 
-/// What is known of the group's logs, of all members in all their lives.
+/// The Raft safety checker. Holds the history of all members across restarts.
 #[derive(Debug, Default)]
 pub struct Protocol {
     leaders: BTreeMap<Term, MemberId>,
     votes: BTreeMap<(Term, MemberId), MemberId>,
-    /// Content and the term before it, of every entry that was ever in a log.
+    /// The content hash and previous term of every entry that was ever in a log.
     entries: BTreeMap<(Index, Term), (u64, Term)>,
-    /// Who ever had an entry durably.
+    /// The members that ever held each entry durably.
     holders: BTreeMap<(Index, Term), BTreeSet<MemberId>>,
     /// Up to where a member's durable state came from a snapshot.
     snapshots: BTreeMap<MemberId, Index>,
@@ -26,7 +26,7 @@ pub struct Protocol {
     latest_leader: Option<MemberId>,
 }
 
-/// A member when it was last looked at.
+/// A member's state after its previous round.
 #[derive(Clone, Debug)]
 struct Seen {
     role: Role,
@@ -40,7 +40,7 @@ struct Seen {
 }
 
 impl Protocol {
-    /// Who led a term.
+    /// The leader of `term`.
     pub fn leader_of(&self, term: Term) -> Option<MemberId> {
         self.leaders.get(&term).copied()
     }
@@ -50,7 +50,7 @@ impl Protocol {
         self.committed.len() as Index
     }
 
-    /// A member put records into its log.
+    /// Checks the records that a member appends to its WAL.
     pub fn logged(&mut self, raft: &Raft, records: &[Record], counters: &mut Counters) {
         for record in records {
             let Record::Entries { entries, .. } = record else {
@@ -85,7 +85,7 @@ impl Protocol {
         }
     }
 
-    /// Two entries of one place and term are the same, and so is all before them (by induction over the one before).
+    /// Log matching: entries with the same index and term are equal, and so by induction are their prefixes.
     fn entry(&mut self, entry: &Entry, before: Option<Term>) {
         let content = content(&entry.payload);
         let place = (entry.index, entry.term);
@@ -100,14 +100,14 @@ impl Protocol {
         );
     }
 
-    /// A member's entries are durable.
+    /// Records that a member's entries are durable.
     pub fn durable(&mut self, member: MemberId, entries: &[(Index, Term)]) {
         for place in entries {
             self.holders.entry(*place).or_default().insert(member);
         }
     }
 
-    /// A member's durable state is a snapshot's.
+    /// Records that a member durably installed a snapshot.
     pub fn installed(&mut self, member: MemberId, index: Index) {
         assert!(
             index <= self.committed(),
@@ -116,7 +116,7 @@ impl Protocol {
         self.snapshots.insert(member, index);
     }
 
-    /// A member sends something.
+    /// Checks a message that a member sends.
     pub fn sent(&mut self, from: MemberId, to: MemberId, message: &PeerMessage) {
         if let PeerBody::Raft(message) = &message.body
             && let Body::VoteReply {
@@ -136,7 +136,7 @@ impl Protocol {
         );
     }
 
-    /// A member ended a round.
+    /// Checks a member after a round.
     pub fn observe(&mut self, raft: &Raft, counters: &mut Counters) {
         let id = raft.id();
         let before = self.seen.get(&id).cloned();
@@ -149,7 +149,7 @@ impl Protocol {
             );
             assert!(
                 raft.commit() >= before.commit,
-                "{id} took back what was committed"
+                "{id} lowered its commit index"
             );
             check_own_term(raft, before);
             check_bound(raft, before, counters);
@@ -179,7 +179,7 @@ impl Protocol {
         self.seen.insert(id, seen);
     }
 
-    /// The configuration in force is that of the entry at its index: it goes when its entry is truncated.
+    /// The current configuration must equal the entry at its index, so truncation must roll it back.
     fn configured(&self, raft: &Raft) {
         let index = raft.configuration_index();
         let committed = self.committed.get((index as usize).wrapping_sub(1));
@@ -189,14 +189,14 @@ impl Protocol {
             let in_force = Payload::Configuration(raft.configuration().clone());
             assert!(
                 *known == content(&in_force),
-                "configurations: {} goes by {in_force:?}, which is not what stands at {index}",
+                "configurations: {} uses {in_force:?}, which is not the entry at {index}",
                 raft.id()
             );
         }
     }
 
-    /// A member starts again: its commit index and its un-synced log may be less than they were. What it found is
-    /// durable; before `start` its state stands for the log.
+    /// Records a restart, which may lower the commit index and drop unsynced entries. The recovered entries are durable,
+    /// and the state covers everything up to `start`.
     pub fn restarted(&mut self, member: MemberId, entries: &[(Index, Term)], start: Index) {
         self.seen.remove(&member);
         self.durable(member, entries);
@@ -264,8 +264,7 @@ impl Protocol {
         }
     }
 
-    /// What is committed is durable on a majority of some configuration that was in force: nothing is acknowledged
-    /// on a promise.
+    /// A committed entry must be durable on a quorum of the current or the previous configuration.
     fn check_quorum(&self, raft: &Raft, before: Option<&Seen>, index: Index, term: Term) {
         let now = raft.configuration();
         let held = self.is_held(now, index, term)
@@ -288,7 +287,7 @@ impl Protocol {
         })
     }
 
-    /// Counts what became of configurations at the leader.
+    /// Counts the leader's configuration changes.
     fn changed(&self, raft: &Raft, before: Option<&Seen>, counters: &mut Counters) {
         let Some(before) =
             before.filter(|seen| seen.configuration_index < raft.configuration_index())
@@ -329,11 +328,11 @@ impl Protocol {
     }
 }
 
-/// A leader commits by counting only what is of its own term (paper, section 5.4.2).
+/// A leader may commit by counting replicas only entries of its own term (paper, section 5.4.2).
 fn check_own_term(raft: &Raft, before: &Seen) {
     let stood = matches!(before.role, Role::Candidate | Role::Leader);
     let counts = raft.role() == Role::Leader && stood && before.term == raft.term();
-    // A snapshot shows what is committed too; then the log begins with it.
+    // A snapshot also raises the commit index, but then the log starts there.
     let counted = raft.commit() > before.commit.max(raft.log_start().index);
     assert!(
         !(counts && counted) || raft.term_at(raft.commit()) == Some(raft.term()),
@@ -345,7 +344,7 @@ fn check_own_term(raft: &Raft, before: &Seen) {
     );
 }
 
-/// A follower that has not applied as much as it may hold takes nothing in.
+/// A follower whose apply backlog is full must accept no entries.
 fn check_bound(raft: &Raft, before: &Seen, counters: &mut Counters) {
     let follows = before.role == Role::Follower && raft.role() == Role::Follower;
     if !follows || !before.full || before.applied != raft.applied() {
@@ -354,14 +353,14 @@ fn check_bound(raft: &Raft, before: &Seen, counters: &mut Counters) {
     counters.hit(Reached::FollowerFull);
     assert!(
         raft.last_index() <= before.last,
-        "memory: {} takes in {} while it cannot apply {}",
+        "memory: {} accepts {} while it cannot apply {}",
         raft.id(),
         raft.last_index(),
         raft.commit()
     );
 }
 
-/// Whether such members are a majority, in both halves of a joint configuration.
+/// Whether the members that match the predicate form a majority in each voter set.
 pub fn is_quorum(configuration: &Configuration, is_such: impl Fn(&MemberId) -> bool) -> bool {
     let halves = [&configuration.voters, &configuration.outgoing];
     let mut halves = halves.into_iter().filter(|half| !half.is_empty());

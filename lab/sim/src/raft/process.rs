@@ -1,4 +1,4 @@
-//! One member: its disk, which outlives it, and its process, which does not.
+//! A simulated member: its persistent disk and its restartable process.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -28,28 +28,28 @@ use crate::queue::Time;
 /// The election timeout of the simulated group, in milliseconds.
 pub const ELECTION_MS: u64 = 150;
 const HEARTBEAT_MS: u64 = 50;
-/// For how long a disk does nothing before its member says that it stands still, in milliseconds.
+/// The stall threshold in milliseconds.
 pub const STILL_MS: u64 = 300;
 
-/// How fast clocks run where they differ, in thousandths of the simulation's.
+/// The range of skewed clock speeds, in thousandths of simulated time.
 pub const CLOCK_SPEEDS: Range<u64> = 930..1070;
 
-/// What a process's clock shows at most when it starts, in microseconds: a day.
+/// The latest initial value of a process's clock, in microseconds: one day.
 const LATEST_ORIGIN: u64 = 86_400_000_000;
 
-/// A place for a member: a pod with its volume.
+/// A pod with its volume, which hosts one member at a time.
 pub struct Slot {
     /// Its name.
     pub name: String,
-    /// Its log reaches back further than others'.
+    /// Retains a longer log tail than the others.
     pub keeps_more: bool,
     /// Its volume.
     pub disk: MemFs,
     /// Its state store.
     pub store: MapStore,
-    /// Who lives there, since it first started on this volume.
+    /// The identity on the volume, once a process has started on it.
     pub identity: Option<MemberId>,
-    /// What its log must hold.
+    /// The reference model of its WAL.
     pub mirror: Mirror,
     /// How often it was started.
     pub life: u64,
@@ -57,35 +57,35 @@ pub struct Slot {
     pub process: Option<Process>,
     /// Its clock's speed, in thousandths of the simulation's.
     pub speed: u64,
-    /// It does not run before this.
+    /// The process is paused until this time.
     pub paused_until: Time,
-    /// Its disk takes so much longer, until then.
+    /// The disk is slow until this time.
     pub slow_until: Time,
-    /// Its disk stands still until then: nothing that it is given comes back. With `true` only the state's does.
+    /// The disk is stalled until this time. With `true`, only state I/O stalls.
     pub frozen: (Time, bool),
-    /// An injected damage is there, told or not yet.
+    /// Damage was injected, whether or not it has been detected.
     pub damaged: bool,
     /// The next sync fails.
     pub sync_fails: bool,
-    /// The power goes when several frames have been written and not synced.
+    /// Cut the power once several frames are written but not synced.
     pub tears: bool,
 }
 
 /// A running member.
 pub struct Process {
-    /// What decides.
+    /// The member's sans-io state machine.
     pub groups: Groups,
     /// Its log; `None` when it is damaged.
     pub log: Option<LogWriter>,
-    /// Whom it hears.
+    /// Verifies check quorum.
     pub hearing: Hearing,
-    /// What came and was not taken in yet.
+    /// Inputs not yet processed.
     pub inbox: Vec<Input>,
     /// When it will run next.
     pub wake_at: Option<Time>,
-    /// What waits for the writer.
+    /// Records queued for the WAL.
     pub to_write: Vec<(WriteId, Vec<Record>)>,
-    /// A sync is under way.
+    /// A sync is in flight.
     pub syncing: bool,
     /// Up to here writes are durable.
     pub durable: WriteId,
@@ -93,21 +93,21 @@ pub struct Process {
     pub held: Vec<(WriteId, MemberId, Contact, PeerMessage)>,
     /// Tasks that change the state, one at a time.
     pub state_lane: VecDeque<Task>,
-    /// Tasks under way, by number.
+    /// Running tasks, by number.
     pub running: BTreeMap<u64, Task>,
-    /// The number of the task of the state lane under way.
+    /// The number of the running state lane task.
     pub state_task: Option<u64>,
-    /// Its clock at the simulation's zero.
+    /// Its clock's value at `started`, plus any jumps.
     origin: Duration,
     started: Time,
 }
 
-/// What a start found.
+/// The result of starting a process.
 #[derive(Debug)]
 pub struct Started {
-    /// A tail was cut.
+    /// The torn tail that was truncated.
     pub torn: Option<TornTail>,
-    /// The identity's data was set aside, and another drawn.
+    /// The old data was quarantined and a new identity generated.
     pub stood_aside: bool,
 }
 
@@ -133,7 +133,7 @@ impl Slot {
         }
     }
 
-    /// How others find it.
+    /// The slot's peer contact.
     pub fn contact(&self) -> Contact {
         Contact {
             name: self.name.clone(),
@@ -141,7 +141,7 @@ impl Slot {
         }
     }
 
-    /// Throws the volume away.
+    /// Replaces the volume with an empty one.
     pub fn wipe(&mut self) {
         self.disk = MemFs::default();
         self.store = MapStore::default();
@@ -150,7 +150,7 @@ impl Slot {
         self.damaged = false;
     }
 
-    /// Loses all of the volume but the identity.
+    /// Deletes everything on the volume except the identity.
     pub fn forget(&mut self) -> std::io::Result<()> {
         for name in self.disk.list(Path::new(""))? {
             if name != "identity" {
@@ -163,7 +163,7 @@ impl Slot {
         Ok(())
     }
 
-    /// Starts the process on what the volume holds; an error when the disk refuses.
+    /// Starts the process from the volume. Fails on an I/O error.
     pub fn start(&mut self, now: Time, swarm: &Swarm, rng: &mut Rng) -> Result<Started, String> {
         self.life += 1;
         let disk: Disk = Arc::new(self.disk.clone());
@@ -171,7 +171,7 @@ impl Slot {
         let identity = open_identity(&disk, CLUSTER, &self.name, drawn, &[])
             .map_err(|error| error.to_string())?;
         if identity.fresh {
-            // The store's files lie in the folder that was set aside.
+            // In production, the store's files move with the quarantined data.
             self.store = MapStore::default();
             self.mirror = Mirror::default();
         }
@@ -214,7 +214,7 @@ impl Slot {
             max_pending_bytes: swarm.pending_bytes,
             compact_after_entries: swarm.compact_after_entries,
             compact_after_bytes: swarm.compact_after_bytes,
-            // Who leads next may reach further back.
+            // Vary the retention, so that the next leader's log may reach further back.
             keep_entries: swarm.keep_entries * if self.keeps_more { 10 } else { 1 },
             chunk_bytes: swarm.chunk_bytes,
             segment_bytes: swarm.segment_bytes,
@@ -225,7 +225,7 @@ impl Slot {
         }
     }
 
-    /// What the member's own clock shows.
+    /// The member's local time.
     pub fn clock(&self, now: Time) -> Duration {
         let Some(process) = &self.process else {
             return Duration::ZERO;
@@ -242,7 +242,7 @@ impl Slot {
         (process.started + (passed * 1000).div_ceil(self.speed)).max(now)
     }
 
-    /// The member's clock jumps ahead; false when nothing runs there.
+    /// Jumps the member's clock forward. Returns false if no process is running.
     pub fn jump(&mut self, by: Duration) -> bool {
         let Some(process) = &mut self.process else {
             return false;
@@ -251,8 +251,7 @@ impl Slot {
         true
     }
 
-    /// Whether nothing stands any more behind where a torn log was cut: it would be valid again behind a frame of the same
-    /// length.
+    /// Whether the torn tail was zeroed. Leftover frames would become valid again behind a frame of the same length.
     pub fn is_cut(&self, torn: &TornTail) -> bool {
         let path = format!("log/{:020}.log", torn.at.segment);
         let mut rest = vec![0; torn.bytes as usize];
@@ -261,13 +260,13 @@ impl Slot {
         read.is_ok() && rest.iter().all(|byte| *byte == 0)
     }
 
-    /// Whether its disk stands still, for the log or for the state.
+    /// Whether the disk is stalled for the WAL (`log`) or for the state.
     pub fn is_frozen(&self, now: Time, log: bool) -> bool {
         let (until, only_state) = self.frozen;
         now < until && !(log && only_state)
     }
 
-    /// Runs a task, or only so much of it as `budget` operations allow.
+    /// Runs a task, and interrupts it after `budget` operations if given.
     pub fn run(&self, task: Task, machine: &NotedMachine, budget: Option<u64>) -> TaskResult {
         let disk: Disk = Arc::new(self.disk.clone());
         let store = Interrupted {
@@ -290,7 +289,7 @@ impl Slot {
     }
 }
 
-/// A state store whose process dies after so many operations.
+/// A state store whose process dies after `left` writes or flushes.
 struct Interrupted<'a> {
     store: &'a MapStore,
     left: AtomicU64,

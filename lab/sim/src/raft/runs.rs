@@ -1,4 +1,4 @@
-//! The simulation as any other.
+//! Implements [`Simulation`] for the Raft group simulation.
 
 use super::Raft;
 use super::counters::{Counters, Reached};

@@ -1,5 +1,5 @@
-//! Availability while a fault lasts: some links are cut for seconds, also in one direction, and nothing else fails. A
-//! majority whose links work must have a leader that it answers, whatever the others say or hear.
+//! Availability during a partial partition. Some links are cut for seconds, possibly one way, and nothing else fails.
+//! A fully connected majority must have a working leader, whatever the other members send or receive.
 
 use std::collections::BTreeSet;
 
@@ -14,35 +14,35 @@ use crate::queue::{Time, ms};
 /// How long the links are cut.
 const LASTS: Time = ms(2500);
 
-/// So long the group may be without a leader.
+/// How long the group may be without a leader.
 const LEADERLESS: Time = ms(2000);
 
-/// The group is not waited for longer than this; whether it recovers is demanded when all faults have ended.
+/// How long to wait for a healthy group before skipping this phase. Recovery is checked after all faults end.
 const PATIENCE: Time = ms(3000);
 
-/// Links are cut.
+/// A partial partition in progress.
 #[derive(Clone, Debug)]
 pub(super) struct Standoff {
     until: Time,
-    /// When somebody led last.
+    /// When the group last had a working leader.
     led: Time,
-    /// Who is wanted again when one member of the majority has been the whole group.
+    /// The wanted members to restore after the group has shrunk to one member.
     whole: Option<BTreeSet<usize>>,
 }
 
 /// Which links between the majority and the others are cut, and those among the others.
 #[derive(Clone, Copy, Debug)]
 enum Cut {
-    /// They are heard, and hear nothing.
+    /// The minority can send but not receive.
     Deaf,
-    /// They hear, and are not heard.
+    /// The minority can receive but not send.
     Mute,
-    /// Each link by itself.
+    /// Each link is cut at random.
     Some,
 }
 
 impl World {
-    /// Whatever failed works again; the links are cut when the group is whole.
+    /// Clears all other faults. The links are cut once the group is healthy.
     pub(super) fn begin_standoff(&mut self) {
         self.enter(Phase::Standoff);
         self.network.mend();
@@ -70,8 +70,8 @@ impl World {
         self.queue.after(ms(20), Event::Standoff);
     }
 
-    /// A member may be wanted and damaged: it is replaced before long, and until then the others need each other. And who has
-    /// not heard yet that it is a voter of few asks those who are none any more.
+    /// Whether every wanted member can vote in a committed configuration. While a damaged member awaits replacement, the
+    /// others all need each other. A member that has not learned of a smaller configuration asks former voters for votes.
     fn all_can_vote(&self) -> bool {
         let leader = self.leader().and_then(|slot| self.raft(slot));
         let mut wanted = self.admin.wanted.iter();
@@ -84,7 +84,7 @@ impl World {
         let mut voters: Vec<usize> = self.admin.wanted.iter().copied().collect();
         self.rng.shuffle(&mut voters);
         if let Some(leader) = self.leader().filter(|_| self.rng.bool()) {
-            // It is the last to be among the majority.
+            // Make the leader the last candidate for the majority.
             voters.sort_by_key(|slot| *slot == leader);
         }
         let (least, all) = (voters.len() / 2 + 1, voters.len());
@@ -121,8 +121,8 @@ impl World {
         });
     }
 
-    /// Often the group is to become one of those who hear each other, and then what it was. It is their leader who does it:
-    /// with the half of a change that another left, three of five would need each other all.
+    /// Often shrinks the group to one member of the majority, to regrow it later. Only a leader in the majority does this:
+    /// with another leader's unfinished change, all three of a majority of five could be needed.
     fn shrink(&mut self, majority: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
         let leads = self.leader().is_some_and(|slot| majority.contains(&slot));
         if majority.len() < 2 || !leads || self.rng.bool() {
@@ -139,7 +139,7 @@ impl World {
         }
     }
 
-    /// Somebody leads, and a quorum answers.
+    /// Asserts that the group is not without a leader and responsive quorum for too long.
     fn demand_leader(&mut self) {
         let now = self.now();
         let leads = (0..self.slots.len())
@@ -164,7 +164,7 @@ impl World {
         }
         assert!(
             now - standoff.led <= LEADERLESS,
-            "availability: a majority hears each other, and nobody has led it for {} ms",
+            "availability: a majority is connected but has had no leader for {} ms",
             (now - standoff.led) / 1000
         );
     }

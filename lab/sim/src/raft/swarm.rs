@@ -1,5 +1,5 @@
-//! What a seed's simulation is like. Each seed turns a random subset of the faults off (Groce and others, "Swarm
-//! testing", 2012): faults that hide one another get simulations without the other.
+//! The per-seed configuration. Each seed disables a random subset of the faults (Groce and others, "Swarm testing", 2012),
+//! so that faults that mask each other are also simulated separately.
 
 use fastrand::Rng;
 
@@ -7,10 +7,10 @@ use super::grey::Grey;
 use crate::network::Odds;
 use crate::queue::{Time, ms};
 
-/// The most members a group has here.
+/// The maximum group size.
 pub const MAX_MEMBERS: usize = 7;
 
-/// With how many members a group begins: small ones cost less, and most faults need no more.
+/// Initial group sizes. Small groups are cheaper, and most faults need no more.
 const MEMBERS: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7];
 
 /// The faults and sizes of one simulation.
@@ -26,25 +26,25 @@ pub struct Swarm {
     pub fault_every: Time,
     /// The mean time that a client waits between two requests.
     pub think: Time,
-    /// What happens to messages.
+    /// Message fault rates.
     pub network: Odds,
-    /// A cut link drops everything.
+    /// The network is partitioned.
     pub partitions: bool,
     /// Links are also cut in one direction only.
     pub one_way: bool,
-    /// When all else is well again, some links are cut for seconds.
+    /// A long partial partition follows the other faults.
     pub standoff: bool,
     /// Processes die and start again.
     pub crashes: bool,
-    /// Of the machines too: what was not synced is lost or torn.
+    /// Machines lose power too, so unsynced data is lost or torn.
     pub power_losses: bool,
     /// All members die at once.
     pub outages: bool,
-    /// Members are stopped for a while and do not notice.
+    /// Processes are paused without noticing.
     pub pauses: bool,
     /// Syncs are slow now and then.
     pub slow_disks: bool,
-    /// Disks stand still for a while.
+    /// Disks stall temporarily.
     pub frozen_disks: bool,
     /// Syncs fail now and then.
     pub failing_syncs: bool,
@@ -52,40 +52,40 @@ pub struct Swarm {
     pub damage: bool,
     /// The wanted members change.
     pub membership: bool,
-    /// The administrator asks for the next change before the last one has ended; the leader must refuse.
+    /// The administrator requests a change before the last one has finished. The leader must refuse.
     pub impatient: bool,
-    /// Leadership is handed over on request.
+    /// Leadership transfers are requested.
     pub transfers: bool,
     /// Disks run full.
     pub full_disks: bool,
     /// Members' clocks run at different speeds, and jump.
     pub skew: bool,
-    /// Sessions live short, so that they expire.
+    /// Sessions have short lifetimes, so that they expire.
     pub short_sessions: bool,
-    /// What ails the leader, or everybody, when all else is well again.
+    /// The gray failure that follows the other faults.
     pub grey: Option<Grey>,
     /// Applied entries that stay in the log: few make snapshots frequent.
     pub keep_entries: u64,
-    /// The log is cut after so many entries.
+    /// The log is compacted after this many entries.
     pub compact_after_entries: u64,
-    /// The same for bytes; and a snapshot on its way holds the log only up to a few times as many.
+    /// The log is compacted after this many bytes. A snapshot in flight holds back at most a few times as many.
     pub compact_after_bytes: u64,
-    /// To install a snapshot takes longer than an election.
+    /// Installing a snapshot takes longer than an election.
     pub slow_installs: bool,
-    /// How long a member keeps a request, in milliseconds.
+    /// A member's request timeout in milliseconds.
     pub request_timeout_ms: u64,
     /// Writes are of one length, so that frames of the log are too.
     pub even_values: bool,
-    /// Bytes of commands that wait, and of entries that a member holds before it has applied them.
+    /// The limit on pending command bytes and on a follower's apply backlog.
     pub pending_bytes: usize,
-    /// Bytes of a segment of the log.
+    /// WAL segment size in bytes.
     pub segment_bytes: u64,
-    /// Bytes of a piece of a snapshot.
+    /// Snapshot chunk size in bytes.
     pub chunk_bytes: usize,
 }
 
 impl Swarm {
-    /// Draws one; `later`: for the faults that came later.
+    /// Draws a configuration. Newer fault types draw from `aux_rng`.
     pub fn draw(rng: &mut Rng, later: &mut Rng) -> Self {
         let mut network = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
         let (lose, repeat, delay) = (network(100), network(100), network(60));
@@ -125,7 +125,7 @@ impl Swarm {
             compact_after_entries: rng.u64(5..60),
             compact_after_bytes: if rng.u8(..4) == 0 { 512 } else { 1 << 20 },
             slow_installs: rng.u8(..4) == 0,
-            // Who is cut off for long still knows what it was asked.
+            // Keep requests pending on a member throughout a long partition.
             request_timeout_ms: if standoff { 4000 } else { 600 },
             even_values: rng.bool(),
             pending_bytes: 1 << rng.u32(8..16),

@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 use crate::{run_seed, run_seeds};
 
-/// A few seeds in every test run; the thousands are `quorate-sim raft`.
+/// A smoke test with a few seeds. `quorate-sim raft` runs thousands.
 #[test]
 fn some_seeds_hold() {
     let report = run_seeds::<Raft>(0..60, 2, Duration::MAX, &|_| ());

@@ -1,4 +1,4 @@
-//! One simulation: the event loop, and how members run.
+//! The event loop of the Raft simulation, and how members start, run and crash.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
 use crate::trace::{Trace, fingerprint};
 
-/// Runs one simulation to its end. Panics when a property does not hold; `print` says everything that happens.
+/// Runs one seed to its end, and panics if a property is violated. With `print`, every event is printed.
 pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     let mut world = World::new(seed, print);
     world.begin();
@@ -39,12 +39,12 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     }
 }
 
-/// What happens.
+/// A simulation event.
 #[derive(Debug)]
 pub(super) enum Event {
     /// A member runs.
     Wake { slot: usize, life: u64 },
-    /// A message comes.
+    /// A message arrives.
     Deliver {
         from: MemberId,
         contact: Contact,
@@ -64,27 +64,27 @@ pub(super) enum Event {
     TaskDue { slot: usize, life: u64, task: u64 },
     /// A member starts.
     Start { slot: usize },
-    /// A member dies, and is soon back.
+    /// A member crashes and restarts soon after.
     Crash { slot: usize, power_loss: bool },
-    /// A client does something.
+    /// A client starts or retries an operation.
     Client { client: usize },
-    /// A client has waited long enough, or its connection broke.
+    /// A client times out, or its connection broke.
     GiveUp { client: usize, ticket: Ticket },
-    /// The administrator looks at the group.
+    /// The administrator checks the group.
     Admin,
     /// A fault happens.
     Fault,
-    /// The network's cuts are mended.
+    /// All cut links are restored.
     Mend,
     /// Faults end.
     EndOfFaults,
-    /// Whether a majority has its leader is looked at.
+    /// The next step of the partial partition phase.
     Standoff,
-    /// Whether all is well is looked at.
+    /// The next liveness check.
     Check,
 }
 
-/// Who asked.
+/// The sender of a request.
 #[derive(Clone, Debug)]
 pub(super) enum Asker {
     Client { client: usize, op: Op, since: Time },
@@ -92,7 +92,7 @@ pub(super) enum Asker {
     Nemesis,
 }
 
-/// A request that was given to a member.
+/// A request pending at a member.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
     pub asker: Asker,
@@ -100,26 +100,26 @@ pub(super) struct Asked {
     pub life: u64,
 }
 
-/// How far the simulation is.
+/// The phase of the simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
     /// Anything may fail.
     Faults,
     /// Links are cut, and nothing else fails.
     Standoff,
-    /// Nothing fails any more; clients go on.
+    /// Faults have ended and clients continue.
     Healing,
-    /// All is well but for what ails the leader, or everybody.
+    /// A gray failure affects the leader or all members, and nothing else fails.
     Grey,
     /// Clients have stopped.
     Draining,
-    /// All that was demanded has come.
+    /// All liveness checks have passed.
     Over,
 }
 
 pub(super) struct World {
     pub rng: Rng,
-    /// Faults that came later draw from this one, so that earlier seeds still find what they found.
+    /// The generator for newer fault types, separate so that recorded seeds still reproduce their bugs.
     pub later: Rng,
     pub swarm: Swarm,
     pub queue: Queue<Event>,
@@ -238,7 +238,7 @@ impl World {
         }
     }
 
-    /// Whether the process of that life is still there.
+    /// Whether the process of that incarnation is still running.
     pub fn lives(&self, slot: usize, life: u64) -> bool {
         self.slots[slot].life == life && self.slots[slot].process.is_some()
     }
@@ -277,7 +277,7 @@ impl World {
             let place = &self.slots[slot];
             assert!(
                 place.is_cut(&torn),
-                "recovery: {} leaves what stood behind a torn frame on its disk: {torn:?}",
+                "recovery: {} left data behind a torn frame: {torn:?}",
                 place.name
             );
         }
@@ -292,7 +292,7 @@ impl World {
         self.poke(slot, now);
     }
 
-    /// Only a disk that was told to fail may keep a member from starting.
+    /// Handles a failed start, which is only allowed after an injected disk fault.
     fn start_failed(&mut self, slot: usize, why: &str) {
         let place = &mut self.slots[slot];
         assert!(
@@ -307,7 +307,7 @@ impl World {
         self.queue.after(delay, Event::Start { slot });
     }
 
-    /// A member that started holds what was durable, or says that it is damaged.
+    /// Checks that a started member has all its durable data or reports damage.
     fn inspect_start(&mut self, slot: usize) {
         let place = &mut self.slots[slot];
         let Some(process) = &place.process else {
@@ -324,7 +324,7 @@ impl World {
             return;
         }
         if place.damaged {
-            // In padding, or in what nobody reads at a start (a snapshot file).
+            // The damage hit padding, or a file that recovery does not read (a snapshot).
             place.damaged = false;
         }
         let raft = process.groups.raft(GROUP);
@@ -335,7 +335,7 @@ impl World {
         }
     }
 
-    /// Gives a member something to take in.
+    /// Queues an input for a member.
     pub fn give(&mut self, slot: usize, input: Input) {
         let now = self.now();
         let Some(process) = &mut self.slots[slot].process else {
@@ -346,7 +346,7 @@ impl World {
         self.poke(slot, now + pause);
     }
 
-    /// Lets a member run at a time, or earlier if it was to run earlier.
+    /// Schedules a member to run at `time`, unless it is already due earlier.
     pub fn poke(&mut self, slot: usize, time: Time) {
         let place = &mut self.slots[slot];
         let time = time.max(place.paused_until).max(self.queue.now());
@@ -405,14 +405,14 @@ impl World {
         self.trace.event(
             now,
             &[2, slot as u64, count as u64, effects.len() as u64],
-            || format!("{name} takes {count} in, asks for {} things", effects.len()),
+            || format!("{name} handles {count} inputs, emits {} effects", effects.len()),
         );
         self.carry_out(slot, effects);
         self.observe(slot);
         self.sleep(slot);
     }
 
-    /// Looks at the member's core after a round.
+    /// Runs the safety checks on a member after a round.
     fn observe(&mut self, slot: usize) {
         let clock = self.slots[slot].clock(self.queue.now());
         let Some(process) = &mut self.slots[slot].process else {
@@ -447,7 +447,7 @@ impl World {
     ) {
         let now = self.now();
         let place = &self.slots[slot];
-        // The transport refuses what is for another identity than the one that lives here.
+        // The transport refuses messages for another identity.
         if place.process.is_none() || place.identity != Some(to) {
             return;
         }
@@ -475,7 +475,7 @@ impl World {
         }
     }
 
-    /// The process of a slot dies. With `power_loss` the machine does too.
+    /// Kills a slot's process. With `power_loss`, unsynced file data is lost too.
     pub fn kill(&mut self, slot: usize, power_loss: bool) {
         let now = self.now();
         let place = &mut self.slots[slot];

@@ -1,4 +1,4 @@
-//! Clients: they read and write at any member, retry in sessions, and hold every answer against the order.
+//! Simulated clients. They read and write at any member, retry within sessions, and check every reply against the model.
 
 use bytes::Bytes;
 use fastrand::Rng;
@@ -19,9 +19,9 @@ pub(in crate::raft) struct Client {
     session: Option<Session>,
     op: Option<Op>,
     ticket: Option<Ticket>,
-    /// The revision that it saw last, for conditions.
+    /// The last revision seen, used in conditional writes.
     revision: u64,
-    /// What it has finished since faults ended.
+    /// Operations completed since the faults ended.
     pub reads_done: u64,
     pub writes_done: u64,
 }
@@ -31,11 +31,11 @@ struct Session {
     id: u64,
     next: u64,
     lifetime_ms: u64,
-    /// When its latest renewal was asked for.
+    /// When its latest renewal was requested.
     renewed: Time,
 }
 
-/// What a client wants.
+/// A client operation.
 #[derive(Clone, Debug)]
 pub(in crate::raft) enum Op {
     Read {
@@ -104,7 +104,7 @@ impl World {
         let Some(session) = client.session else {
             if rng.u8(..3) > 0 {
                 return Op::Open {
-                    // No two are the same, so that each is judged by itself.
+                    // Unique lifetimes let the checker tell the open requests apart.
                     lifetime_ms: if short {
                         rng.u64(20..400)
                     } else {
@@ -191,7 +191,7 @@ impl World {
         );
     }
 
-    /// A slot that shall hold a member; now and then any.
+    /// Picks a wanted slot, or occasionally any slot.
     fn some_slot(&mut self) -> usize {
         let nth = self.rng.usize(..self.admin.wanted.len());
         let wanted = self
@@ -204,13 +204,13 @@ impl World {
         wanted.unwrap_or_else(|| self.rng.usize(..self.slots.len()))
     }
 
-    /// Gives a request to a member.
+    /// Sends a request to a member.
     pub(in crate::raft) fn ask(&mut self, slot: usize, asker: Asker, request: Request) -> Ticket {
         let now = self.now();
         let ticket = self.mark();
         let place = &self.slots[slot];
         self.trace.event(now, &[6, slot as u64, ticket], || {
-            format!("{} is asked for {request:?}", place.name)
+            format!("{} receives {request:?}", place.name)
         });
         let life = place.life;
         self.tickets.insert(ticket, Asked { asker, slot, life });
@@ -226,7 +226,7 @@ impl World {
         ticket
     }
 
-    /// The client waits no longer: it does not know what came of it.
+    /// Times out a request, whose outcome is then unknown.
     pub(in crate::raft) fn client_gives_up(&mut self, number: usize, ticket: Ticket) {
         if self.clients[number].ticket == Some(ticket) {
             self.clients[number].ticket = None;
@@ -276,7 +276,7 @@ impl World {
             (Op::Write { command, .. }, Reply::Outcome { index, outcome }) => {
                 self.write_answered(number, slot, op, command, index, outcome, since, current);
             }
-            // Whoever does not listen any more learns nothing else.
+            // The client has timed out, so it ignores other replies.
             _ if !current => {}
             (_, Reply::Unknown) => self.unknown(number),
             (op, Reply::Refused(why)) => self.refused(number, op, &why),
@@ -327,13 +327,13 @@ impl World {
                 self.clients[number].session = None;
                 self.finish(number);
             }
-            (op, reply) => panic!("{reply:?} is no answer to {op:?}"),
+            (op, reply) => panic!("{reply:?} is not a valid reply to {op:?}"),
         }
     }
 
     #[expect(
         clippy::too_many_arguments,
-        reason = "one answer with all that is known of its question"
+        reason = "a reply with the full context of its request"
     )]
     fn write_answered(
         &mut self,
@@ -384,14 +384,14 @@ impl World {
                 self.clients[number].session = None;
                 self.finish(number);
             }
-            // An attempt that was given up may come after the session ended, or after later writes.
+            // An attempt that timed out may arrive after the session ended, or after later writes.
             Outcome::SessionGone => {}
             Outcome::SequenceTooLow { .. } if !current => {}
-            outcome => panic!("{outcome:?} is no answer to {op:?}"),
+            outcome => panic!("{outcome:?} is not a valid outcome of {op:?}"),
         }
     }
 
-    /// A session must not be lost before its time.
+    /// Checks that a session did not expire early.
     fn session_gone(&self, number: usize) {
         let Some(session) = self.clients[number].session else {
             return;
@@ -439,7 +439,7 @@ impl World {
             if let (Some(session), Some((_, number_used))) =
                 (&mut self.clients[number].session, session)
             {
-                // A refused write uses no number up.
+                // A refused write does not consume its sequence number.
                 session.next = *number_used;
             }
             return self.finish(number);
@@ -487,7 +487,7 @@ impl World {
     }
 }
 
-/// A command that no other equals; `even`: as long as most others.
+/// Builds a unique command. With `even`, values are padded to about the same length.
 fn command(client: &Client, mark: u64, even: bool, rng: &mut Rng) -> Bytes {
     let rest = "x".repeat(if even { 20 } else { rng.usize(..40) });
     let value = Bytes::from(format!("{}-{mark}-{rest}", client.number));

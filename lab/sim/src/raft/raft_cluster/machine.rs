@@ -1,4 +1,4 @@
-//! The members' state machine: the RaftCluster's own, with a note of every command that it was given.
+//! RaftCluster's key-value state machine, wrapped to record every command that it applies.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -8,25 +8,25 @@ use quorate_raft::Index;
 use quorate_raft_cluster_core::KeyValue;
 use quorate_store::StateError;
 
-/// A command that a member's machine was given, and its answer.
+/// An applied command and its response.
 #[derive(Clone, Debug)]
 pub struct Applied {
-    /// The command's place in the log.
+    /// The command's log index.
     pub index: Index,
     /// The command.
     pub command: Bytes,
-    /// The answer.
+    /// The response.
     pub answer: Bytes,
 }
 
-/// [`KeyValue`] that takes notes; its clones share them.
+/// A [`KeyValue`] that records its commands. Clones share the record.
 #[derive(Clone, Debug, Default)]
 pub struct NotedMachine {
     notes: Arc<Mutex<Vec<Applied>>>,
 }
 
 impl NotedMachine {
-    /// What it was given since the last call.
+    /// Returns the commands applied since the last call.
     pub fn take(&self) -> Vec<Applied> {
         std::mem::take(&mut self.notes.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -1,4 +1,4 @@
-//! What is RaftCluster's own in this world: the members' state machine, clients that use it, and what its answers must be.
+//! The RaftCluster-specific part of the simulation: the state machine, its clients and the linearizability checker.
 
 mod client;
 mod machine;
@@ -17,7 +17,7 @@ use super::GROUP;
 use super::world::World;
 
 impl World {
-    /// Whether a member ends with what was written.
+    /// Checks that a member's final state equals the model.
     pub(super) fn compare_with_order(&self, slot: usize) {
         let view = View::new(&self.slots[slot].store, GROUP);
         let Ok(page) = view.page(&PageQuery {

@@ -1,4 +1,4 @@
-//! The linear order: the log, as it was applied first. Every answer is checked against it.
+//! The linearizability checker. The log as first applied defines the order, and every reply is checked against it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,16 +18,16 @@ pub struct Order {
     outcomes: BTreeMap<Index, (Term, Outcome)>,
     /// Commands whose client was told that they have no effect and will have none.
     refused: BTreeSet<Bytes>,
-    /// What each key was from a revision on.
+    /// The versions of each key, by revision.
     keys: BTreeMap<Bytes, Vec<(u64, Option<Bytes>)>>,
-    /// The revision from an index on.
+    /// The log index at which each revision was created.
     revisions: Vec<(Index, u64)>,
-    /// The highest index whose effect a client has been shown, and since when.
+    /// The highest index whose effect any client has observed, over time.
     shown: Vec<(Time, Index)>,
 }
 
 impl Order {
-    /// A member's machine was given a command.
+    /// Checks a command that a member applied.
     pub fn apply(&mut self, new: Applied, committed: Index) {
         let index = new.index;
         assert!(
@@ -48,7 +48,7 @@ impl Order {
         let last = self.applied.last_key_value().map_or(0, |(last, _)| *last);
         assert!(
             index > last,
-            "state machine safety: {index} is applied by one member and was passed over by another"
+            "state machine safety: {index} is applied by one member and was skipped by another"
         );
         assert!(
             !self.refused.contains(&new.command),
@@ -65,7 +65,7 @@ impl Order {
         self.applied.insert(index, new);
     }
 
-    /// What a command must answer; the model changes as it says.
+    /// Applies a command to the model and returns the expected response.
     fn model(&mut self, index: Index, command: &[u8]) -> (u64, Verdict) {
         let revision = self.revision();
         let command = match Command::decode(command) {
@@ -128,7 +128,7 @@ impl Order {
         self.revisions.last().map_or(0, |(_, revision)| *revision)
     }
 
-    /// A member reports outcomes.
+    /// Checks that all members report the same outcomes.
     pub fn outcomes(&mut self, outcomes: &[(Index, Term, Outcome)]) {
         for (index, term, outcome) in outcomes {
             let first = self
@@ -142,7 +142,7 @@ impl Order {
         }
     }
 
-    /// A client's write was answered. True if that was a retry's answer.
+    /// Checks the response to a client's write. Returns true if it came from the session cache.
     pub fn answered(&mut self, now: Time, command: &Bytes, index: Index, answer: &Bytes) -> bool {
         let place = self.places.get(command).copied();
         let Some(place) = place else {
@@ -161,7 +161,7 @@ impl Order {
         place < index
     }
 
-    /// A client was told that its command has no effect and will have none.
+    /// Records that a command was refused, and so must never be applied.
     pub fn refuse(&mut self, command: Bytes) {
         assert!(
             !self.places.contains_key(&command),
@@ -175,13 +175,13 @@ impl Order {
         self.shown.last().map_or(0, |(_, index)| *index)
     }
 
-    /// The same, for a read that may be as old as `time`.
+    /// The index that a read with a staleness bound of `time` must reach.
     pub fn floor_at(&self, time: Time) -> Index {
         let later = self.shown.partition_point(|(since, _)| *since < time);
         later.checked_sub(1).map_or(0, |at| self.shown[at].1)
     }
 
-    /// A read found this. `floor` is [`Order::floor`] at the time that it must not be older than.
+    /// Checks a read. `floor` is [`KvModel::floor`] at the oldest time that the read may reflect.
     pub fn read(&self, floor: Index, key: &Bytes, revision: u64, found: Option<(u64, Bytes)>) {
         assert!(
             revision <= self.revision(),
@@ -190,7 +190,7 @@ impl Order {
         let least = self.revision_at(floor);
         assert!(
             revision >= least,
-            "linearizability: a read saw revision {revision}, revision {least} had been shown before"
+            "linearizability: a read saw revision {revision}, revision {least} had already been observed"
         );
         let expected = self.keys.get(key).and_then(|versions| {
             let later = versions.partition_point(|(since, _)| *since <= revision);
@@ -203,7 +203,7 @@ impl Order {
         );
     }
 
-    /// A linearizable read showed a client this revision.
+    /// Records that a linearizable read observed `revision`.
     pub fn show_revision(&mut self, now: Time, revision: u64) {
         let at = self
             .revisions
