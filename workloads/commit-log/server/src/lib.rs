@@ -1,7 +1,7 @@
-//! A broker of a CommitLog: Kafka's protocol in front of the logs of `quorate-commit-log-core`.
+//! The CommitLog broker process: serves the Kafka protocol on top of `quorate-commit-log-core`.
 //!
-//! One thread, `data`, owns the broker and all connections of clients ([`data`]); `http` looks in from outside. What waits for the
-//! disk does so beside it, in rounds: each makes durable all that came during the one before, whatever partition it went to.
+//! The [`data`] thread owns the broker and all client connections. The read-only `http` API submits jobs to it. Fsyncs run on
+//! other threads as a group commit: each round covers everything appended to any partition during the previous round.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod cluster;
@@ -24,12 +24,12 @@ const KIND: &str = "CommitLog";
 /// The version of this build.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// Runs a member, as the command line says.
+/// Parses the command line and runs a broker.
 pub fn start() -> ExitCode {
     let program = Program {
         name: "quorate-commit-log",
         version: VERSION,
-        about: "A broker of a CommitLog",
+        about: "A Kafka-compatible broker of a CommitLog",
     };
     quorate_node::program::main(program, member::run, |_| None)
 }

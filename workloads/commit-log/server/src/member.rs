@@ -1,4 +1,4 @@
-//! A member from start to end.
+//! Startup and shutdown of a broker process.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,25 +30,25 @@ use crate::settings::MemberSettings;
 use crate::vitals::MemberVitals;
 use crate::{KIND, VERSION, space};
 
-/// The data thread moves several times a second: one that has not for so long is wedged.
+/// The data thread ticks several times a second. After this long without a tick, liveness fails.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
-/// What the operator, the group and its disk, and the other brokers take in a cluster of several.
+/// File descriptors reserved in a cluster for the operator, the metadata group and the other brokers.
 const DESCRIPTORS_OF_CLUSTER: usize = FEW_DESCRIPTORS + 512;
-/// The group is waited for so long when clients are served no more: it only hands its leadership over.
+/// How long the metadata group gets to transfer its leadership at shutdown.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-/// How long a change of the group may take.
+/// The timeout of a raft membership change.
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
-/// A partition has its last segment open twice, and a note beside it.
+/// A partition has two handles to its active segment and one to its recovery point file.
 const DESCRIPTORS_OF_PARTITION: usize = 3;
-/// All connections together may hold so many of the longest requests and answers.
+/// The connections' memory budget, as a multiple of the largest request plus the largest response.
 const HELD: usize = 4;
-/// However short these are, there may be many.
+/// The minimum budget, because many small requests also add up.
 const LEAST_HELD: usize = 64 << 20;
 
-/// Runs the member until it is told to stop.
+/// Runs the broker until a signal stops it.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
-    let stop = on_signal().context("signals cannot be listened to")?;
+    let stop = on_signal().context("cannot install the signal handlers")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let clients = open(&settings, "client", settings.client_port).await?;
     let of_http = open(&settings, "http", settings.http_port).await?;
@@ -68,7 +68,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let disk: Disk = Arc::new(disk);
     space::watch(Arc::clone(&disk), &registry)?;
     let broker = Broker::open(Arc::clone(&disk), settings.of_broker(), data::now())
-        .with_context(|| format!("data-dir: what {folder} holds cannot be used"))?;
+        .with_context(|| format!("data-dir: cannot load the data in {folder}"))?;
     let incarnation = format!("{:016x}", broker.incarnation());
     let faces = Faces::new(tls.clone(), &registry, stop.clone())?;
     let own = settings.broker();
@@ -77,7 +77,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         (Neighbours::Many(Box::new(place), own), Some(government))
     } else {
         let alone = Alone::open(disk, own)
-            .with_context(|| format!("data-dir: what {folder} holds cannot be used"))?;
+            .with_context(|| format!("data-dir: cannot load the metadata in {folder}"))?;
         (Neighbours::None(Box::new(alone)), None)
     };
     let heartbeat = Heartbeat::default();
@@ -134,14 +134,14 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     tokio::select! {
         ended = &mut ended => {
             ended?;
-            anyhow::ensure!(stop.is_cancelled(), "the data thread ended by itself");
+            anyhow::ensure!(stop.is_cancelled(), "the data thread exited unexpectedly");
         }
         Ok(_) = reports.wait_for(|report| report.is_replaced) => {
-            anyhow::bail!("another process has taken the number of this broker");
+            anyhow::bail!("another process has registered with this broker id");
         }
         why = failure(government.as_mut()) => return Err(why),
         () = stop.cancelled() => {
-            drain("answers to clients", settings.drain_timeout(), async { drop(ended.await) }).await;
+            drain("in-flight requests", settings.drain_timeout(), async { drop(ended.await) }).await;
         }
     }
     if let Some(mut government) = government {
@@ -161,7 +161,7 @@ async fn open(
     listen::bind(name, settings.listen(port), "bind_address", &field).await
 }
 
-/// Starts what several brokers need beside the data thread.
+/// Starts the metadata group, the controller and the admin listener.
 async fn govern(
     settings: &MemberSettings,
     tls: Option<Arc<Tls>>,
@@ -194,11 +194,11 @@ async fn govern(
     Ok((place, government))
 }
 
-/// Why the group cannot go on, if it ever cannot.
+/// Resolves only if the metadata group fails.
 async fn failure(government: Option<&mut Government>) -> anyhow::Error {
     match government {
         Some(government) => match government.running.wait().await {
-            Ok(()) => anyhow::anyhow!("the group ended by itself"),
+            Ok(()) => anyhow::anyhow!("the metadata group exited unexpectedly"),
             Err(fatal) => fatal.into(),
         },
         None => std::future::pending().await,

@@ -1,4 +1,4 @@
-//! The member's settings.
+//! The broker's command-line settings.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -14,118 +14,118 @@ use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::commit_log as limits;
 use serde::Serialize;
 
-/// How often a broker says that it is there.
+/// `broker.heartbeat.interval.ms`.
 const BEAT_EVERY: Millis = 300;
-/// A replica that was behind for so long is not waited for.
+/// `replica.lag.time.max.ms`: a follower that lags for longer is removed from the ISR.
 const LAG: Millis = 5000;
-/// All that is kept is verified once a day, or as often as the disk's share for that allows.
+/// Each partition is scrubbed once a day, as far as the scrub rate limit allows.
 const SCRUB_EVERY: Millis = 24 * 3600 * 1000;
 
-/// Everything that can be set, from outside in: who the member is, where it listens, what it holds, its limits.
+/// All settings of a broker: identity, listeners, topic defaults and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSettings {
-    /// UID of the resource that the member belongs to
+    /// UID of the CommitLog resource that this broker belongs to
     #[arg(long)]
     pub cluster: String,
-    /// Name of the member, which is its pod's name; of several brokers each has its number at the end, as name-0
+    /// Pod name of this broker; in a cluster it ends with the broker id, as in name-0
     #[arg(long)]
     pub name: String,
-    /// Own IP address: listeners bind to it
+    /// IP address that the listeners bind to
     #[arg(long)]
     pub bind_address: IpAddr,
-    /// Name by which clients reach this member; without it the own IP address
+    /// Host name advertised to clients; defaults to the bind address
     #[arg(long)]
     pub advertised_host: Option<String>,
-    /// Zone of the member; empty where nobody says
+    /// Zone of this broker, for rack-aware replica placement; empty if unknown
     #[arg(long, default_value = "")]
     pub zone: String,
-    /// Brokers that the cluster has at least: 1, or 3 of several; topics have that many replicas
+    /// Minimum number of brokers: 1 for a standalone broker, 3 for a cluster
     #[arg(long, default_value_t = 1)]
     pub brokers: u16,
-    /// DNS name and port at which the others reach this one's group, as name-0.name-peers.default.svc:7071
+    /// DNS name and port of this broker's raft listener, as in name-0.name-peers.default.svc:7071
     #[arg(long, default_value = "")]
     pub peer_address: String,
-    /// File of lines `IP NAME`, looked at before DNS and read again when it changes: clients are told addresses then
+    /// File of `IP NAME` lines, consulted before DNS and reloaded on change; clients are then given IP addresses
     #[arg(long)]
     pub hosts_file: Option<PathBuf>,
-    /// Port for the group
+    /// Port for raft traffic of the metadata group
     #[arg(long, default_value_t = 7071)]
     pub peer_port: u16,
-    /// Port for changes of the group by the operator
+    /// Port for the operator's admin API
     #[arg(long, default_value_t = 7072)]
     pub admin_port: u16,
-    /// Port for the other brokers: records on their way to followers
+    /// Port for replication and controller traffic between brokers
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// Port for clients, who speak Kafka's protocol
+    /// Port for Kafka clients
     #[arg(long, default_value_t = 9092)]
     pub client_port: u16,
-    /// Port for who looks into topics and groups over HTTP
+    /// Port for the read-only HTTP API for topics and groups
     #[arg(long, default_value_t = 7070)]
     pub http_port: u16,
-    /// Hosts, beside the member's own names, by which clients of HTTP without TLS may call it: name,*.name,...
+    /// Host names that plain HTTP clients may use besides the broker's own: name,*.name,...
     #[arg(long, default_value = "")]
     pub allowed_hosts: Patterns,
     /// Port of /livez, /readyz, /metrics and /status
     #[arg(long, default_value_t = 7073)]
     pub health_port: u16,
-    /// Folder with tls.crt, tls.key and ca.crt: turns TLS on; read again when they change
+    /// Directory with tls.crt, tls.key and ca.crt; enables TLS, and the files are reloaded on change
     #[arg(long)]
     pub tls_dir: Option<PathBuf>,
-    /// Folder for the logs
+    /// Directory for the logs
     #[arg(long)]
     pub data_dir: PathBuf,
 
-    /// Partitions of a topic for which nobody says how many
+    /// Default partition count of a new topic
     #[arg(long, default_value_t = limits::PARTITIONS.default as u16)]
     pub partitions: u16,
-    /// How long records are kept of a topic that does not say it itself
+    /// Default retention.ms of a topic
     #[arg(long, default_value_t = limits::RETENTION_MS.default)]
     pub retention_ms: i64,
     /// Whether a topic is created when a client first uses it
     #[arg(long, action = clap::ArgAction::Set, default_value_t = true)]
     pub auto_create_topics: bool,
-    /// A consumer group that begins waits so long for more members
+    /// How long a new consumer group waits for more members before its first rebalance
     #[arg(long, default_value_t = 1000)]
     pub first_rebalance_delay_ms: u32,
 
-    /// Partitions on this broker
+    /// Maximum number of partition replicas on this broker
     #[arg(long, default_value_t = limits::PARTITIONS_PER_BROKER.default as usize)]
     pub partitions_per_broker: usize,
-    /// Connections of clients at a time
+    /// Maximum number of client connections
     #[arg(long, default_value_t = limits::MAX_CLIENTS.default as usize)]
     pub max_clients: usize,
-    /// Longest request
+    /// Maximum size of a request
     #[arg(long, default_value_t = limits::MAX_REQUEST_BYTES.default as usize)]
     pub max_request_bytes: usize,
-    /// Records in an answer; a larger batch is sent alone
+    /// Maximum record bytes in a fetch response; a larger batch is sent alone
     #[arg(long, default_value_t = limits::MAX_FETCH_BYTES.default as usize)]
     pub max_fetch_bytes: usize,
-    /// After SIGTERM, requests under way have so long to end
+    /// How long in-flight requests may take to finish after SIGTERM
     #[arg(long, default_value_t = 10_000)]
     pub drain_timeout_ms: u64,
 
-    /// Look of the log lines
+    /// Format of the log lines
     #[arg(long, value_enum, default_value_t = LogFormat::Human)]
     pub log_format: LogFormat,
-    /// What is logged, in the words of tracing's EnvFilter
+    /// Log filter, in tracing's EnvFilter syntax
     #[arg(long, default_value = "info")]
     pub log_filter: LogFilter,
 }
 
 impl MemberSettings {
-    /// Where a listener binds.
+    /// The bind address for a port.
     pub fn listen(&self, port: u16) -> SocketAddr {
         SocketAddr::new(self.bind_address, port)
     }
 
-    /// Requests under way have so long to end.
+    /// How long in-flight requests may take to finish at shutdown.
     pub fn drain_timeout(&self) -> Duration {
         Duration::from_millis(self.drain_timeout_ms)
     }
 
-    /// Who may call a listener of HTTP: without TLS by the member's own names, which no web page has.
+    /// The allowed HTTP callers. Without TLS the Host header is restricted, which prevents DNS rebinding.
     pub fn callers(&self) -> Callers {
         if self.tls_dir.is_some() {
             return Callers::of_any_name(Patterns::default());
@@ -134,18 +134,18 @@ impl MemberSettings {
         Callers::of(names, self.allowed_hosts.clone(), Patterns::default())
     }
 
-    /// What the names of all brokers begin with, and the number at the end of this one's.
+    /// Splits the name into the prefix shared by all brokers and this broker's ordinal.
     pub fn place(&self) -> Option<(&str, u16)> {
         let (prefix, number) = self.name.split_at(self.name.rfind('-')? + 1);
         Some((prefix, number.parse().ok()?))
     }
 
-    /// The number of the broker.
+    /// The broker id.
     pub fn broker(&self) -> i32 {
         self.place().map_or(0, |(_, number)| number.into())
     }
 
-    /// Where clients are sent to. Of a name from a hosts file they know nothing: they get the address.
+    /// The advertised host. Clients cannot resolve names from a hosts file, so they then get the IP address.
     fn host(&self) -> String {
         match (&self.advertised_host, &self.hosts_file) {
             (Some(name), None) => name.clone(),
@@ -153,7 +153,7 @@ impl MemberSettings {
         }
     }
 
-    /// What the broker is told.
+    /// The settings for the core broker.
     pub fn of_broker(&self) -> BrokerSettings {
         let retention = Retention {
             age: Some(self.retention_ms),
@@ -188,7 +188,7 @@ impl MemberSettings {
     }
 }
 
-/// Drawn by the kernel when the machine began. Where it does not say, no machine is the one before.
+/// The kernel's boot id. If it is unavailable, a random one makes every restart look like a reboot.
 fn machine() -> u128 {
     let drawn = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let number = u128::from_str_radix(&drawn.trim().replace('-', ""), 16);
@@ -217,7 +217,7 @@ impl Settings for MemberSettings {
             if self.place().is_none() {
                 faults.add(
                     "name",
-                    "must end with the number of the broker, as in name-0",
+                    "must end with the broker id, as in name-0",
                 );
             }
         }

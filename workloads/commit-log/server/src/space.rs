@@ -1,4 +1,4 @@
-//! How much room the disk has left: people are told days before it is full.
+//! The free disk space metric, from which alerts predict a full volume.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,15 +8,15 @@ use quorate_store::Disk;
 
 const EVERY: Duration = Duration::from_secs(5);
 
-/// Looks as long as the member runs.
+/// Starts a task that polls the free space.
 pub fn watch(disk: Disk, registry: &Registry) -> Result<(), prometheus::Error> {
-    let help = "Free space of the data folder";
+    let help = "Free bytes in the data directory";
     let free = IntGauge::new("quorate_commit_log_free_bytes", help)?;
     registry.register(Box::new(free.clone()))?;
     tokio::spawn(async move {
         loop {
             let asked = Arc::clone(&disk);
-            // A disk that stands still answers late, and keeps nobody else.
+            // A hung disk blocks only this call.
             let answer = tokio::task::spawn_blocking(move || asked.available()).await;
             if let Ok(Ok(bytes)) = answer {
                 free.set(i64::try_from(bytes).unwrap_or(i64::MAX));

@@ -1,4 +1,4 @@
-//! What the member tells of itself at `/status` and `/readyz`.
+//! The broker's `/status` and `/readyz` responses.
 
 use quorate_group::GroupVitals;
 use quorate_node::about::About;
@@ -12,15 +12,15 @@ use tokio_util::sync::CancellationToken;
 
 use crate::data::Report;
 
-/// The member as the health listener sees it.
+/// The sources of the broker's status.
 pub struct MemberVitals {
-    /// Who it is.
+    /// The broker's identity and version.
     pub about: About,
-    /// The number of its disk.
+    /// The id of its disk.
     pub incarnation: String,
-    /// The group, if there are several brokers.
+    /// The metadata group, in a cluster.
     pub group: Option<GroupVitals>,
-    /// The latest of the data thread.
+    /// The data thread's latest report.
     pub reports: watch::Receiver<Report>,
     /// Cancelled when the member is to stop.
     pub stop: CancellationToken,
@@ -64,64 +64,64 @@ impl Vitals for MemberVitals {
             let groups = group.groups.borrow();
             if matches!(groups.state, MemberState::Damaged | MemberState::Removed) {
                 let why = groups.reason.clone();
-                return Err(why.unwrap_or_else(|| "the group has let it go".into()));
+                return Err(why.unwrap_or_else(|| "the member was removed from the metadata group".into()));
             }
         }
         let report = self.reports.borrow();
         if !report.is_member {
-            return Err("the cluster does not know this broker yet".into());
+            return Err("this broker is not registered yet".into());
         }
         if report.is_estranged {
             return Err(
-                "what the brokers had agreed on is lost: the topics on this disk are kept, and nobody knows them".into(),
+                "the cluster metadata was lost: the topics on this disk are kept, but the cluster does not know them".into(),
             );
         }
-        // Who is Ready may be missed by nobody else: a budget for disruptions counts on it.
+        // A Ready broker must be in sync, because the PodDisruptionBudget relies on readiness.
         match report.lags_in {
             0 => Ok(()),
-            lag => Err(format!("{lag} partitions do not have all records here yet")),
+            lag => Err(format!("{lag} partitions are under-replicated on this broker")),
         }
     }
 }
 
-/// Whoever restarts it now would keep producers waiting.
+/// Blocks a restart that would take partitions below `min.insync.replicas`.
 fn blocker(needed_by: usize) -> Option<RestartBlocker> {
     (needed_by > 0).then(|| RestartBlocker {
         code: "FewInSync".into(),
         message: format!(
-            "{needed_by} partitions could take no records without it: too few others have all of theirs yet"
+            "{needed_by} partitions would fall below min.insync.replicas without this broker"
         ),
         is_needed: true,
     })
 }
 
-/// The controller gives them back by itself.
+/// Reports leadership that has not returned yet. Preferred leader election restores it automatically.
 fn lacking_share(displaced_in: usize) -> Option<LackingShare> {
     (displaced_in > 0).then(|| LackingShare {
-        message: format!("others lead {displaced_in} partitions whose preferred leader it is"),
+        message: format!("{displaced_in} partitions that prefer this broker are led by others"),
         held_by: None,
     })
 }
 
-/// The first partition that nobody reads, and how many there are.
+/// Reports the first unassigned partition and the number of others.
 fn unread(report: &Report) -> Option<MemberProblem> {
     let first = report.first_unread.as_ref()?;
     let more = match report.unread {
         ..=1 => String::new(),
-        all => format!(", nor {} others", all - 1),
+        all => format!(", and {} more", all - 1),
     };
     Some(MemberProblem {
         code: PARTITIONS_UNREAD.into(),
-        message: format!("{first}{more}: `quorate log groups` tells what such groups are at"),
+        message: format!("{first}{more}: run `quorate log groups` to inspect the groups"),
     })
 }
 
-/// The first fault, and how many there are: a broken disk has a thousand.
+/// Reports the first offline partition and the number of others: a failed disk can have a thousand.
 fn offline(faults: &[String]) -> Option<MemberProblem> {
     let first = faults.first()?;
     let message = match faults.len() {
         1 => first.clone(),
-        all => format!("{first}; and {} partitions more", all - 1),
+        all => format!("{first}; and {} more partitions", all - 1),
     };
     Some(MemberProblem {
         code: DATA_OFFLINE.into(),

@@ -8,7 +8,7 @@
 //! 17  CRC-32C of what follows (4)
 //! 21  attributes (2): compression (bits 0 to 2), timestamp type (3), transactional (4), control (5)
 //! 23  offset of the last record, from the base (4)
-//! 27 base timestamp (8), max timestamp (8)
+//! 27  base timestamp (8), max timestamp (8)
 //! 43  producer's id (8), epoch (2), first sequence number (4)
 //! 57  number of records (4)
 //! 61  records

@@ -1,3 +1,5 @@
+//! Tests of record batches and framing.
+
 use bytes::Bytes;
 use proptest::prelude::*;
 

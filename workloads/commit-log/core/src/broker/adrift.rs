@@ -1,6 +1,8 @@
-//! A broker that is cut off from the others, and not from its clients, does not hear that others lead by now. A client that speaks to
-//! nobody else would wait there for half a minute, and then ask the same broker who leads. So it is hung up on, after which clients
-//! ask any broker. Where it is the others that are gone it comes back, and reads what there is.
+//! Disconnects the clients of an isolated broker.
+//!
+//! A broker that is partitioned from the cluster, but not from its clients, does not learn that leadership has moved. A client
+//! connected only to it would wait for half a minute and then ask the same broker for metadata. After a disconnect, clients ask
+//! any broker. If the other brokers are the ones that are down, the client reconnects and reads what is available.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,36 +10,36 @@ use super::Broker;
 use crate::Millis;
 use crate::clients::{ClientId, Ticket};
 
-/// For so many beats a client waits in vain at a broker that no controller answers: by then a new one would have been elected.
+/// Heartbeat intervals that a client may stall while no controller responds. A new controller would have been elected by then.
 const IN_VAIN: Millis = 6;
 
-/// Who waits at a broker that no controller answers.
+/// Tracks stalled clients while no active controller responds.
 #[derive(Debug, Default)]
 pub struct Adrift {
-    /// Since when each has had no record, and no acknowledgement.
+    /// Since when each client has had neither a record nor an acknowledgement.
     waiting: BTreeMap<ClientId, Millis>,
     stranded: Vec<ClientId>,
 }
 
 impl Adrift {
-    /// What a client is told is of use: partitions may work without a controller.
+    /// Records progress for a client. Partitions can keep working without a controller.
     pub fn served(&mut self, ticket: Ticket) {
         self.forget(ticket.client());
     }
 
-    /// A client waits no more.
+    /// Stops tracking a client.
     pub fn forget(&mut self, client: ClientId) {
         self.waiting.remove(&client);
     }
 }
 
 impl Broker {
-    /// The clients whose connections are to be ended, since the last call.
+    /// Takes the clients whose connections must be closed.
     pub fn stranded(&mut self) -> Vec<ClientId> {
         std::mem::take(&mut self.adrift.stranded)
     }
 
-    /// Once a beat.
+    /// Runs once per heartbeat.
     pub(super) fn look_for_stranded(&mut self, is_guided: bool, now: Millis) {
         if is_guided {
             return self.adrift.waiting.clear();
@@ -46,7 +48,7 @@ impl Broker {
         let tickets = tickets.chain(self.commits.keys());
         let clients: BTreeSet<_> = tickets.map(|ticket| ticket.client()).collect();
         for client in clients {
-            // Its requests may outlast it.
+            // A delayed operation can outlive its connection.
             if self.clients.owed(client) == 0 {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! Compaction, one partition after the other. The work itself is done apart from the broker.
+//! Schedules log compaction, one partition at a time. The rewriting runs off the event loop.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -9,18 +9,18 @@ use crate::Millis;
 use crate::log::Clean;
 
 impl Broker {
-    /// Begins to remove what was superseded in the next partition in which that is much. [`Clean::run`] does it.
+    /// Starts a compaction of the next partition that needs one. [`CleanJob::run`] does the work.
     pub fn begin_clean(&mut self, now: Millis) -> Option<(PartitionId, Clean)> {
         let after = self.cleaned.take().map_or(Unbounded, Excluded);
         let later = self.partitions.range_mut((after, Unbounded));
-        // Whoever comes before has its turn the next time.
+        // Earlier partitions get their turn in the next pass.
         let mut begun = later.filter_map(|(id, one)| Some((*id, one.begin_clean(now)?)));
         let begun = begun.next()?;
         self.cleaned = Some(begun.0);
         Some(begun)
     }
 
-    /// Takes a step back, and what became of it. Answers the next one, if there is one.
+    /// Applies the result of a compaction step. Returns the job if more steps remain.
     pub fn end_clean(
         &mut self,
         id: PartitionId,
@@ -29,7 +29,7 @@ impl Broker {
         now: Millis,
     ) -> Option<Clean> {
         let next = self.partitions.get_mut(&id)?.end_clean(clean, became);
-        // Damage that was found is told to those who wait.
+        // Fails the delayed operations if the step found corruption.
         self.look_after(id, now);
         next
     }

@@ -1,5 +1,4 @@
-//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs: what is set for topics. What holds for a broker its resource says, and
-//! nobody else.
+//! DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Broker configs are read-only: they come from the CommitLog spec.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
@@ -12,10 +11,10 @@ use crate::clients::Call;
 use crate::cluster::{Alter, Command, Outcome, Topic};
 use crate::settings::{REPLICAS, TopicSettings};
 
-/// Why something is as before.
+/// An error code with its message.
 type Refusal = (ErrorCode, String);
 
-/// Settings that are lists of words.
+/// The configs of list type.
 const LISTS: [&str; 3] = [
     "cleanup.policy",
     "leader.replication.throttled.replicas",
@@ -52,7 +51,7 @@ const BROKER_DEFAULTS: [(&str, &str); 16] = [
         "unclean.leader.election.enable",
     ),
 ];
-/// The one that the cluster must know, too.
+/// The one topic config that the controller also interprets.
 const LEAST_IN_SYNC: &str = "min.insync.replicas";
 
 impl Serve for DescribeConfigsRequest {
@@ -119,7 +118,7 @@ impl Serve for AlterConfigsRequest {
 impl Broker {
     fn settings_of_topic(&self, name: &str) -> Result<Vec<DescribedSetting>, Refusal> {
         let topic = self.seat.state.topics.get(name).ok_or_else(no_topic)?;
-        // What was taken once is known, unless an older build reads it.
+        // Stored configs were validated, so this fails only on a build older than the one that stored them.
         let with = self.settings.topic.with(&topic.settings);
         let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
         let defaults = self.settings.topic.told().into_iter();
@@ -147,7 +146,7 @@ impl Broker {
         Ok(settings.collect())
     }
 
-    /// The same for who has just made the topic.
+    /// The effective configs, for a CreateTopics response.
     pub(super) fn created_settings(&self, name: &str) -> Vec<CreatedSetting> {
         let settings = self.settings_of_topic(name).unwrap_or_default().into_iter();
         let settings = settings.map(|setting| CreatedSetting {
@@ -164,7 +163,7 @@ impl Broker {
         let own = &self.settings;
         if !name.is_empty() && name != own.broker.to_string() {
             let why = format!(
-                "this is broker {}, and each tells of itself alone",
+                "this is broker {}; a broker describes only its own configs",
                 own.broker
             );
             return Err((ErrorCode::INVALID_REQUEST, why));
@@ -234,19 +233,19 @@ impl Broker {
     fn alterable(&self, kind: i8, name: &str) -> Result<&Topic, Refusal> {
         match kind {
             ResourceKind::TOPIC if name == offsets::TOPIC => {
-                let why = "how groups are kept is the brokers' to say";
+                let why = "the configs of the offsets topic cannot be changed";
                 Err((ErrorCode::POLICY_VIOLATION, why.into()))
             }
             ResourceKind::TOPIC => self.seat.state.topics.get(name).ok_or_else(no_topic),
             ResourceKind::BROKER => {
-                let why = "what holds for brokers is in the spec of their CommitLog";
+                let why = "broker configs are read-only; edit the CommitLog spec instead";
                 Err((ErrorCode::POLICY_VIOLATION, why.into()))
             }
             _ => Err(unknown_kind()),
         }
     }
 
-    /// Some settings change, and the others stay.
+    /// Builds the command for an incremental change.
     fn alteration(&self, topic: &Topic, changes: Vec<ChangedSetting>) -> Result<Alter, Refusal> {
         let mut settings = Vec::new();
         for ChangedSetting { name, how, value } in changes {
@@ -257,19 +256,19 @@ impl Broker {
                     let value = value.unwrap_or_default();
                     Some(self.words(topic, &name, how == ChangedSetting::APPEND, &value)?)
                 }
-                _ => return Err((ErrorCode::INVALID_CONFIG, format!("{name} is no list"))),
+                _ => return Err((ErrorCode::INVALID_CONFIG, format!("{name} is not a list config"))),
             };
             settings.push(NewSetting { name, value });
         }
         self.judged(topic, settings, false)
     }
 
-    /// Only what is said now is set.
+    /// Builds the command that replaces all configs.
     fn replacement(&self, topic: &Topic, settings: Vec<NewSetting>) -> Result<Alter, Refusal> {
         self.judged(topic, settings, true)
     }
 
-    /// A list with some words more, or less.
+    /// Appends items to a list config, or subtracts them.
     fn words(&self, topic: &Topic, name: &str, adds: bool, more: &str) -> Result<String, Refusal> {
         let with = self.settings.topic.with(&topic.settings);
         let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
@@ -367,11 +366,11 @@ fn in_words((error, why): Refusal) -> (ErrorCode, Option<String>) {
 }
 
 fn no_topic() -> Refusal {
-    let why = "there is no such topic".into();
+    let why = "the topic does not exist".into();
     (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
 }
 
 fn unknown_kind() -> Refusal {
-    let why = "topics and brokers have settings here, and nothing else".into();
+    let why = "only topic and broker resources have configs".into();
     (ErrorCode::INVALID_REQUEST, why)
 }

@@ -1,4 +1,4 @@
-//! DeleteRecords. It is done when every replica that is in sync begins as late: whoever leads next serves nothing of it either.
+//! DeleteRecords. It completes once the whole ISR has advanced its log start offset, so that no later leader serves the records.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
@@ -8,15 +8,15 @@ use super::{Broker, PartitionId, offsets};
 use crate::clients::{Call, Ticket};
 use crate::{Millis, Offset};
 
-/// A request of which not all is done.
+/// A DeleteRecords request that waits for the low watermark.
 pub struct Waiting {
     call: Call,
     due: Millis,
-    /// The topics with their partitions: which, and where each is to begin.
+    /// The target log start offsets, by topic.
     wanted: Vec<(String, Vec<Wanted>)>,
 }
 
-/// A partition by its number, and where it is to begin, or why not.
+/// A partition index with its target log start offset, or the error.
 type Wanted = (i32, Result<(PartitionId, Offset), ErrorCode>);
 
 impl Serve for DeleteRecordsRequest {
@@ -65,7 +65,7 @@ impl Broker {
         Ok((id, start))
     }
 
-    /// Answers those who have what they want.
+    /// Completes the delayed requests whose low watermarks have reached their targets.
     pub(super) fn look_after_cuts(&mut self) {
         let is_open = |(_, cut): &Wanted| {
             let cut = cut.as_ref().ok();
@@ -79,7 +79,7 @@ impl Broker {
         done.into_iter().for_each(|ticket| self.answer_cut(ticket));
     }
 
-    /// Answers as it is.
+    /// Responds now. Partitions that have not reached their target time out.
     pub(super) fn answer_cut(&mut self, ticket: Ticket) {
         let Some(waiting) = self.cuts.remove(&ticket) else {
             return;
@@ -109,7 +109,7 @@ impl Broker {
         self.answer::<DeleteRecordsRequest>(&waiting.call, &answer);
     }
 
-    /// Where all begin who keep a partition that is led here.
+    /// The low watermark of a partition that this broker leads.
     fn begins(&self, id: PartitionId) -> Result<Offset, ErrorCode> {
         let partition = self.partitions.get(&id);
         let partition = partition.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;

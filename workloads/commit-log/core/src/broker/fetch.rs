@@ -1,5 +1,5 @@
-//! Fetch: what there is, or what comes within the time that the client gives. Sessions are not granted, so that every request says
-//! all that it wants.
+//! Fetch: returns the available records, or parks a delayed fetch until `min_bytes` or `max_wait_ms` is reached. Fetch sessions
+//! are declined, so every request is a full fetch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +13,14 @@ use super::serve::Serve;
 use crate::Millis;
 use crate::clients::{Call, Ticket};
 
-/// Stands for a high watermark that is not known.
+/// The value of an unknown high watermark.
 const UNKNOWN: i64 = -1;
-/// No client waits longer.
+/// Upper limit for `max_wait_ms`.
 const MOST_PATIENCE: i32 = 5 * 60 * 1000;
-/// An answer takes this part of the room that is left at most, so that others find some.
+/// One response uses at most 1/N of the remaining memory budget.
 const SHARE_OF_ROOM: usize = 4;
 
-/// A request that found too little.
+/// A fetch that waits for `min_bytes`.
 pub struct Waiting {
     call: Call,
     request: FetchRequest,
@@ -54,7 +54,7 @@ impl Serve for FetchRequest {
                     .map_or_else(String::new, |name| (*name).clone());
             }
         }
-        // Each costs a read, also if it is the same.
+        // Drop duplicate partitions, because each would cost a read.
         let asked = self.topics.iter().map(|topic| topic.partitions.len());
         if asked.sum::<usize>() > broker.partitions.len() {
             let mut seen = BTreeSet::new();
@@ -79,12 +79,12 @@ impl Serve for FetchRequest {
 }
 
 impl Broker {
-    /// So many bytes of records more may be on their way to clients, until this is said again. Without room readers wait.
+    /// Sets how many more record bytes responses may use until the next call. At 0, fetches wait.
     pub fn set_room(&mut self, bytes: usize) {
         self.room = bytes;
     }
 
-    /// Looks whether a request that waits has found enough, or must do with what there is.
+    /// Retries a delayed fetch, and completes it if it is satisfied or expired.
     pub(super) fn look_again(&mut self, ticket: Ticket, now: Millis) {
         if let Some(waiting) = self.fetches.remove(&ticket) {
             self.deadlines.remove(&(waiting.due, ticket));
@@ -93,7 +93,7 @@ impl Broker {
         }
     }
 
-    /// Answers, or waits.
+    /// Responds to a fetch or delays it.
     fn fetch(&mut self, waiting: Waiting, now: Millis) {
         let (answer, totals) = self.read(&waiting.request);
         let bytes = totals.bytes;
@@ -165,7 +165,8 @@ impl Broker {
         let read = partition.and_then(|(_, partition)| {
             partition.check_epoch(asked.leader_epoch)?;
             found.log_start = partition.log()?.start();
-            // Before a new leader knows it, it reads what it was told itself. That may be less than others were told.
+            // A new leader may serve reads before it has a high watermark. It reports none, because clients may have seen a
+            // higher one than it knows.
             found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
             // No transaction is ever open.
             found.last_stable = found.high_watermark;

@@ -1,5 +1,5 @@
-//! DeleteGroups and OffsetDelete: groups forget how far they had come. That is kept as what they said before was, and acknowledged as
-//! that. Of a topic that is gone they forget it, too: one that gets its name is another.
+//! DeleteGroups, OffsetDelete and offset expiry. Offsets are deleted by writing tombstones to the offsets topic. Deleting a topic
+//! also deletes its offsets, so that a new topic of the same name starts clean.
 
 use std::collections::BTreeSet;
 
@@ -14,17 +14,17 @@ use crate::clients::{Call, Ticket};
 use crate::cluster::State;
 use crate::partition::{Place, Until};
 
-/// A group without members and without a word is forgotten after a week, as Kafka does it.
+/// `offsets.retention.minutes`: an empty group's offsets expire after a week without a commit, as in Kafka.
 pub const SILENCE: Millis = 7 * 24 * 3600 * 1000;
 
-/// What to do when it is known what became of each group.
+/// The callback that receives each group's result.
 type Then = Box<dyn FnOnce(&mut Broker, Vec<ErrorCode>) + Send>;
 
-/// A request by which groups forget something.
+/// A deletion that waits for its tombstones to commit.
 pub struct Waiting {
     groups: Vec<(String, Places)>,
     became: Vec<ErrorCode>,
-    /// How many are not acknowledged yet.
+    /// The number of groups whose tombstones are not committed yet.
     open: usize,
     then: Then,
 }
@@ -122,10 +122,10 @@ impl Serve for OffsetDeleteRequest {
 }
 
 impl Broker {
-    /// All that a group knows, if it may forget it.
+    /// The partitions for which a group has offsets, if the group may be deleted.
     fn places_to_forget(&self, group: &str) -> Result<Places, ErrorCode> {
         self.serves(group)?;
-        // One whose last member has just left is there until the next tick.
+        // A group whose last member has just left stays in the map until the next tick.
         if self.groups.get(group).is_some_and(|one| !one.is_empty()) {
             return Err(ErrorCode::NON_EMPTY_GROUP);
         }
@@ -134,7 +134,7 @@ impl Broker {
         Ok(known.keys().cloned().collect())
     }
 
-    /// Has groups forget some places; `then` hears what became of each when that is acknowledged, or never will be.
+    /// Writes tombstones for these offsets. `then` gets each group's result once all have committed or failed.
     fn forget(&mut self, ticket: Ticket, groups: Vec<(String, Places)>, then: Then, now: Millis) {
         let asked = groups.iter().enumerate();
         let asked = asked.filter(|(_, (_, places))| !places.is_empty());
@@ -163,7 +163,7 @@ impl Broker {
         }
     }
 
-    /// What a group was to forget is forgotten, or never will be.
+    /// Handles the commit or failure of one group's tombstones.
     pub(super) fn acknowledge_forgetting(
         &mut self,
         ticket: Ticket,
@@ -197,7 +197,7 @@ impl Broker {
         }
     }
 
-    /// Has groups forget the topics that are gone, or have been made anew.
+    /// Deletes the offsets of topics that were deleted or recreated.
     pub(super) fn forget_topics(&mut self, before: &State, now: Millis) {
         let topics = &self.seat.state.topics;
         let is_same = |name: &String, id| topics.get(name).is_some_and(|topic| topic.id == id);
@@ -210,8 +210,8 @@ impl Broker {
         self.let_go(|_, (topic, _)| gone.contains(topic), now);
     }
 
-    /// Has groups go of which nobody has heard for long: consoles and tests leave a new one each time. Nobody knows how long that was
-    /// before this broker began to serve them.
+    /// Expires the offsets of inactive groups; console consumers and tests leave a new group on every run. The period restarts
+    /// when a new coordinator loads the group.
     pub(super) fn forget_silent(&mut self, now: Millis) {
         self.heard_of
             .retain(|group, _| self.offsets.contains_key(group));
@@ -231,7 +231,7 @@ impl Broker {
         }
     }
 
-    /// What nobody waits for goes at once, and for good when that is written.
+    /// Removes offsets from memory at once and writes their tombstones without waiting.
     fn let_go(&mut self, goes: impl Fn(&String, &(String, i32)) -> bool, now: Millis) {
         let mut forgotten = Vec::new();
         self.offsets.retain(|group, known| {
@@ -243,7 +243,7 @@ impl Broker {
             !known.is_empty()
         });
         for (index, records) in forgotten {
-            // If nothing can be written now, it is let go again by whoever reads it.
+            // If the write fails, the next coordinator to load these offsets removes them again.
             let _ = self.append_offsets(index, &records, now);
         }
     }

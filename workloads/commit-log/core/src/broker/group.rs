@@ -1,4 +1,5 @@
-//! The APIs of consumer groups. Each group is served by the leader of the partition that keeps its offsets.
+//! The group coordinator: FindCoordinator, JoinGroup, SyncGroup, Heartbeat and LeaveGroup. A group's coordinator is the leader of
+//! its `__consumer_offsets` partition.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
@@ -10,9 +11,9 @@ use crate::clients::Call;
 use crate::cluster::Member;
 use crate::groups::{Group, Replies, Reply};
 
-/// While the members of all groups take more memory, no new one comes.
+/// Above this memory use of all groups, new members are rejected.
 const MOST_BYTES: usize = 32 << 20;
-/// While they take more than that, those that are in cannot say more either.
+/// Above this, JoinGroup and SyncGroup are rejected for existing members too.
 const UTMOST_BYTES: usize = 2 * MOST_BYTES;
 
 impl Serve for FindCoordinatorRequest {
@@ -136,7 +137,7 @@ impl Serve for LeaveGroupRequest {
     }
 }
 
-/// Does something to a group; answers also how much more memory that takes then.
+/// Calls `act` on a group and also returns how much its memory use grew.
 fn weighed(group: &mut Group, act: impl FnOnce(&mut Group) -> Replies) -> (Replies, usize) {
     let before = group.bytes();
     let replies = act(group);
@@ -149,14 +150,14 @@ impl Broker {
         fits.then_some(()).ok_or(ErrorCode::GROUP_MAX_SIZE_REACHED)
     }
 
-    /// A group that is served here.
+    /// A group that this broker coordinates.
     fn group(&mut self, name: &str) -> Result<&mut Group, ErrorCode> {
         self.serves(name)?;
         let group = self.groups.get_mut(name);
         group.ok_or(ErrorCode::UNKNOWN_MEMBER_ID)
     }
 
-    /// Who serves the groups that are asked for.
+    /// Builds the FindCoordinator response.
     fn coordinators(&self, asked: FindCoordinatorRequest, version: i16) -> FindCoordinatorAnswer {
         let found = |key: String| {
             let found = match asked.kind {
@@ -202,14 +203,14 @@ impl Broker {
         found.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
-    /// Another broker serves these groups from now on.
+    /// Unloads the groups that have moved to another coordinator.
     pub(super) fn end_groups(&mut self, are_theirs: impl Fn(&str) -> bool) {
         let ended = self.groups.extract_if(.., |name, _| are_theirs(name));
         let replies: Replies = ended.flat_map(|(_, group)| group.end()).collect();
         self.reply(replies);
     }
 
-    /// Ends what takes too long in the groups. When the next one wants to be looked at.
+    /// Expires sessions and rebalance timeouts. Returns the next deadline.
     pub(super) fn tick_groups(&mut self, now: Millis) -> Millis {
         let mut replies = Replies::new();
         let is_due = |group: &&mut Group| group.due().is_some_and(|due| due <= now);

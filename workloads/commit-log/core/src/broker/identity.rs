@@ -1,4 +1,4 @@
-//! Whose disk this is. A disk that was lost is another one, and says so: what was acknowledged may have been on it.
+//! The identity of a broker's disk. A replaced disk gets a new incarnation, which tells the controller that its records are lost.
 
 use std::io;
 use std::path::Path;
@@ -11,21 +11,21 @@ use crate::settings::Settings;
 const FILE: &str = "identity";
 
 quorate_kafka::message! {
-    /// The broker that keeps its logs here.
+    /// The contents of the `identity` file.
     struct Identity {
-        /// Its cluster.
+        /// The cluster id.
         cluster: String,
-        /// Its number.
+        /// The broker id.
         broker: i32,
-        /// Drawn when the disk was new.
+        /// A random id, set when the disk is first used.
         incarnation: i64,
-        /// Drawn when the state began that the brokers agree on; 0: it has not been heard of.
+        /// The uid of the cluster metadata that this disk belongs to; 0 until it is known.
         birth: i64 [2..],
     }
 }
 
 impl Identity {
-    /// Reads it, or makes it on a new disk.
+    /// Reads the identity, or creates it on a new disk.
     pub fn open(disk: &Disk, own: &Settings, incarnation: i64) -> Result<Self, LogError> {
         let Some(found) = document::read::<Self>(&**disk, Path::new(FILE))? else {
             let new = Self {
@@ -41,7 +41,7 @@ impl Identity {
             return Ok(found);
         }
         let why = format!(
-            "this disk is that of broker {} of cluster {}; give this broker one of its own",
+            "this disk belongs to broker {} of cluster {}; give this broker its own volume",
             found.broker, found.cluster
         );
         Err(LogError::Io {
@@ -50,8 +50,8 @@ impl Identity {
         })
     }
 
-    /// Whether the disk belongs to this state. What the brokers agree on may have been lost, and begun anew with nothing: nobody shall
-    /// take his topics for deleted then.
+    /// Whether the disk belongs to the metadata with this uid. If the metadata was lost and bootstrapped empty, the broker must
+    /// not treat its topics as deleted.
     pub fn belongs(&mut self, disk: &Disk, birth: i64) -> bool {
         if self.birth == 0 {
             let known = Self {

@@ -1,7 +1,7 @@
-//! What a broker has from when it was alone.
+//! Loads the metadata of a standalone broker, which also bootstraps a cluster that grows from it.
 //!
-//! It had agreed on that with itself, in a file. On disks of the first format there is none: each topic was noted in its own folder.
-//! What is made of the notes is as if such a broker had agreed on it; they stay where they are, and go with their topics.
+//! A standalone broker stores its metadata in one file. Disk format 1 has a `topic` file in each topic's directory instead. These
+//! files are converted on load, and stay until their topic is deleted.
 
 use std::path::Path;
 
@@ -14,38 +14,38 @@ use crate::cluster::{Keepers, State, Topic};
 use crate::document;
 use crate::settings::{REPLICAS, TopicSettings};
 
-/// What a broker that is alone agrees on.
+/// The metadata file of a standalone broker.
 pub const AGREED: &str = "cluster";
 const NOTE: &str = "topic";
 const PRODUCER_IDS: &str = "producer-ids";
 
 quorate_kafka::message! {
-    /// A topic, in its folder.
+    /// A format 1 `topic` file.
     struct Noted {
-        /// Its name.
+        /// The name.
         name: String,
-        /// How many partitions it has: the folders `0`, `1` and so on.
+        /// The partition count. The directories are `0`, `1` and so on.
         partitions: i32,
-        /// Its own settings.
+        /// The topic configs.
         settings: Vec<NewSetting>,
     }
 
-    /// The ids that producers got.
+    /// A format 1 `producer-ids` file.
     struct ProducerIds {
-        /// The next one.
+        /// The next producer id.
         next: i64,
-        /// All below may have been given.
+        /// Ids below this one may have been allocated.
         reserved: i64,
     }
 }
 
-/// How many partitions a folder has by the note of the first format, if it has one.
+/// The partition count in a directory's format 1 `topic` file, if there is one.
 pub fn partitions(disk: &dyn FileSystem, folder: &Path) -> Result<Option<i32>, LogError> {
     let noted = document::read::<Noted>(disk, &folder.join(NOTE))?;
     Ok(noted.map(|noted| noted.partitions))
 }
 
-/// What a broker that is alone, or was, has agreed on; nothing on a disk that is new.
+/// Loads the standalone metadata; empty on a new disk.
 pub fn agreed(disk: &dyn FileSystem, broker: i32) -> Result<State, LogError> {
     let known = document::read(disk, Path::new(AGREED))?;
     known.map_or_else(|| noted(disk, broker), Ok)
@@ -86,7 +86,7 @@ fn noted(disk: &dyn FileSystem, broker: i32) -> Result<State, LogError> {
     if let Some(ids) = document::read::<ProducerIds>(disk, Path::new(PRODUCER_IDS))? {
         state.next_producer = ids.reserved;
     }
-    // The broker itself is not known yet, nor when all this began: both come when its process takes its number.
+    // The broker and the cluster uid are added when the process registers.
     state.version = i64::from(state != State::default());
     Ok(state)
 }
@@ -105,7 +105,7 @@ mod tests {
 
     const TOPIC: &str = "topics/000000000000000000000000000000ff";
 
-    /// A broker's disk as the first format had it, byte by byte, with a topic of two partitions and a record in each.
+    /// A format 1 disk, byte for byte, with one topic of two partitions and a record in each.
     fn first_format(broker: i32) -> MemFs {
         let memory = MemFs::default();
         let disk: Disk = Arc::new(memory.clone());
@@ -192,7 +192,7 @@ mod tests {
         };
         let opened = Broker::open(Arc::new(disk.clone()), settings, 0);
         let refused = opened.err().unwrap().to_string();
-        assert!(refused.contains("a broker that was alone"), "{refused}");
+        assert!(refused.contains("standalone broker"), "{refused}");
         assert_eq!(Lab::open(&disk, 0).broker.size(), (1, 2));
     }
 }

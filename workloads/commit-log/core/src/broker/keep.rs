@@ -1,5 +1,7 @@
-//! The partitions on this broker's disk: a folder for each topic, named by its id, and in it one for each partition that is kept
-//! here. A note in it says which: it is written when their logs are there, so that one that is missing later is missed.
+//! The replica manager: opens, creates, deletes and repairs local replicas as the metadata requires.
+//!
+//! Each topic has a directory named by its id, with one subdirectory per local partition. The `kept` file lists these partitions.
+//! It is written after their logs exist, so a log that goes missing is detected.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -16,16 +18,16 @@ use crate::partition::Partition;
 use crate::settings::TopicSettings;
 use crate::{Millis, document};
 
-/// All topics are in it.
+/// The directory of all topics.
 pub const FOLDER: &str = "topics";
 const FILE: &str = "kept";
-/// So many logs are made at a time. Each takes some syncs: with a thousand the broker would be silent until it is taken for dead.
+/// Logs created per tick. Each needs several fsyncs, and a thousand at once would delay heartbeats until the broker is fenced.
 const MADE_AT_A_TIME: usize = 16;
 
 quorate_kafka::message! {
-    /// What is kept of a topic.
+    /// The `kept` file of a topic.
     struct Kept {
-        /// The partitions.
+        /// The partitions with a local replica.
         partitions: BTreeSet<i32>,
     }
 }
@@ -39,7 +41,7 @@ fn log_of(id: PartitionId) -> PathBuf {
 }
 
 impl Broker {
-    /// Opens all logs. Whose they are the cluster will say.
+    /// Opens all local logs. They get their roles when the metadata arrives.
     pub(super) fn open_partitions(&mut self, now: Millis) -> Result<(), LogError> {
         let io = |source| LogError::Io {
             file: FOLDER.into(),
@@ -52,7 +54,7 @@ impl Broker {
             };
             let kept = document::read::<Kept>(&*self.disk, &folder(topic).join(FILE))?;
             let kept = kept.map_or_else(|| self.inherit(topic), |kept| Ok(Some(kept)))?;
-            // Without a note nothing in it was ever used.
+            // Without the manifest, no log in the directory was ever used.
             let Some(kept) = kept else {
                 self.disk.remove_dir_all(&folder(topic)).map_err(io)?;
                 continue;
@@ -68,15 +70,15 @@ impl Broker {
         Ok(())
     }
 
-    /// Notes what is kept of a topic that the first format knows: all of it. One that was about to go is cleared away again when the
-    /// cluster tells that it is gone.
+    /// Writes the manifest of a format 1 topic, which has all partitions locally. A topic that was being deleted is removed again
+    /// when the metadata arrives.
     fn inherit(&self, topic: u128) -> Result<Option<Kept>, LogError> {
         let Some(partitions) = inherited::partitions(&*self.disk, &folder(topic))? else {
             return Ok(None);
         };
         if self.settings.broker != 0 && self.settings.brokers > 1 {
-            let why = "this disk is that of a broker that was alone, and the others would not know its topics: only the first one can \
-                       bring some";
+            let why = "this disk belongs to a standalone broker, and the cluster would not know its topics: only broker 0 can \
+                       bring existing topics";
             return Err(LogError::Io {
                 file: FOLDER.into(),
                 source: std::io::Error::other(why),
@@ -89,8 +91,8 @@ impl Broker {
         Ok(Some(kept))
     }
 
-    /// Takes over who keeps and leads what. What the cluster knows no more goes from the disk: as the state knows this process it is
-    /// younger than anything that the disk was used for before.
+    /// Applies the metadata to the local replicas and deletes those no longer assigned. Deleting is safe because metadata that
+    /// contains this process's registration is newer than anything on the disk.
     pub(super) fn assign(&mut self, before: &State, now: Millis) {
         let (state, own) = (Arc::clone(&self.seat.state), self.settings.broker);
         self.lacks_logs = false;
@@ -102,7 +104,7 @@ impl Broker {
         let mut kept = BTreeSet::new();
         let (mut greetings, mut to_make) = (Greetings::new(), MADE_AT_A_TIME);
         for topic in state.topics.values() {
-            // What was taken once is known, unless an older build reads it: then the defaults hold.
+            // Stored configs were validated. If an older build cannot parse them, it uses the defaults.
             let settings = self.settings.topic.with(&topic.settings);
             let settings = settings.unwrap_or_else(|_| self.settings.topic.clone());
             let of_topic = (0..).zip(&topic.partitions);
@@ -154,12 +156,12 @@ impl Broker {
             self.partitions.remove(id);
         }
         let topics: BTreeSet<_> = gone.iter().map(|id| id.topic).collect();
-        // What cannot be removed now is found by the next start.
+        // The next start removes whatever cannot be removed now.
         topics.iter().for_each(|topic| drop(self.clear(*topic)));
     }
 
-    /// The cluster knows what this broker began with. Were the cluster's state ever lost, and begun again with that, topics that came
-    /// later would be taken for deleted.
+    /// Deletes the standalone metadata once the cluster has it. If the cluster's metadata were lost and bootstrapped from this
+    /// file again, newer topics would look deleted.
     fn let_go_of_beginning(&mut self) {
         if self.beginning != State::default() {
             let removed = self.disk.remove(Path::new(inherited::AGREED));
@@ -172,7 +174,7 @@ impl Broker {
         }
     }
 
-    /// Makes logs that a topic lacks here, no more than `most`; answers how many.
+    /// Creates a limited number of a topic's missing logs. Returns how many.
     fn make(
         &mut self,
         topic: &Topic,
@@ -191,7 +193,7 @@ impl Broker {
         let (count, mut made) = (missing.len(), Vec::new());
         for id in missing {
             let disk = Arc::clone(&self.disk);
-            // Something may be left of the last time that this was tried.
+            // An earlier attempt may have left files behind.
             let log = Log::replace(disk, log_of(id), 0, settings.segment_bytes, now);
             made.push((id, log));
         }
@@ -208,7 +210,7 @@ impl Broker {
         count
     }
 
-    /// Removes what is kept of a topic no more.
+    /// Deletes the directories of a topic's partitions that are no longer assigned.
     fn clear(&self, topic: u128) -> std::io::Result<()> {
         let folder = folder(topic);
         let rest = self.partitions.range(PartitionId::all_of(topic));
@@ -226,7 +228,8 @@ impl Broker {
         old.try_for_each(|name| self.disk.remove_dir_all(&folder.join(name)))
     }
 
-    /// Gives up what is damaged here, and gets it anew from others, as far as they have everything.
+    /// Reports offline replicas to the controller. If another replica has all acknowledged records, the log is emptied and
+    /// replicated again.
     pub(super) fn repair(&mut self, now: Millis) {
         let damaged = self
             .partitions
@@ -253,7 +256,7 @@ impl Broker {
                         outcome.error == ErrorCode::NONE && outcome.number > 0
                     });
                     if is_given_up {
-                        // It may be damaged again soon, or the new state be on its way yet.
+                        // Allow another report: the log may fail again, or the new metadata may not have arrived yet.
                         broker.repairing.remove(&id);
                     }
                     if is_given_up && !broker.counts_here(id) {
@@ -264,7 +267,7 @@ impl Broker {
         }
     }
 
-    /// Whether this broker may have what nobody else has.
+    /// Whether this broker may hold the only copy of a record of this partition.
     fn counts_here(&self, id: PartitionId) -> bool {
         let topic = self.seat.state.topic(id.topic);
         let keepers = topic.and_then(|(_, topic)| topic.partitions.get(id.index as usize));
@@ -283,7 +286,7 @@ impl Broker {
     }
 }
 
-/// Whether a broker's process is the one that was there before.
+/// Whether a broker still has the session that it had before.
 fn is_same(before: Option<&Member>, state: &State, broker: i32) -> bool {
     before.is_some_and(|before| state.knows(broker, before.session))
 }

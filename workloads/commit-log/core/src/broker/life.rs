@@ -1,6 +1,6 @@
-//! Whether logs can have lost their ends. What a process has written outlives it. What a machine had not synced does not outlive the
-//! machine: then an end that was damaged looks as one that was torn, and nobody here can tell what was acknowledged of it. So it is
-//! for the others to say: see `cluster`.
+//! Unclean shutdown detection. Written data survives a process crash, but unsynced data does not survive a power loss. After one,
+//! a corrupt log tail looks like a torn write, and the broker cannot tell what was acknowledged. It then registers its replicas
+//! as unverified: see `cluster`.
 
 use std::path::Path;
 
@@ -11,29 +11,30 @@ use crate::document;
 const FILE: &str = "life";
 
 quorate_kafka::message! {
-    /// The last process that used this disk.
+    /// The `life` file, which describes the last process that used this disk.
     struct Noted {
-        /// The machine on which it ran.
+        /// The boot id of its machine.
         machine: u128,
-        /// Everything was synced when it ended, and how far that goes.
+        /// Whether it shut down cleanly, with all logs synced and checkpointed.
         has_ended: bool,
     }
 }
 
-/// See the module.
+/// Tracks whether this process may have lost log tails.
 #[derive(Debug)]
 pub struct Life {
     machine: u128,
-    /// Whether there is nothing that others must be told.
+    /// Whether the file describes this process. False until an unclean shutdown has been reported.
     is_noted: bool,
-    /// Whether the logs may lack what they had.
+    /// Whether the logs may have lost their tails.
     pub is_doubtful: bool,
 }
 
 impl Life {
-    /// Begins on a machine. As long as nobody has heard of a doubt the note stays as it was, and the next process has it, too.
+    /// Reads the marker at startup. After a power loss the file stays unchanged until the controller knows, so that the next
+    /// process detects it too.
     pub fn begin(disk: &Disk, machine: u128) -> Result<Self, LogError> {
-        // Without a note, or with one that cannot be read, anything may have been.
+        // A missing or unreadable file counts as a power loss.
         let before = document::read::<Noted>(&**disk, Path::new(FILE));
         let before = before.ok().flatten().unwrap_or_default();
         let is_sure = before.has_ended || before.machine == machine;
@@ -51,12 +52,12 @@ impl Life {
         })
     }
 
-    /// The cluster knows of the doubt, if there is one.
+    /// Records that the broker has registered, which reports any power loss.
     pub fn told(&mut self, disk: &Disk) {
         self.is_noted = self.is_noted || self.note(disk, false).is_ok();
     }
 
-    /// All logs are closed.
+    /// Records a clean shutdown, after all logs are closed.
     pub fn end(&self, disk: &Disk) -> Result<(), LogError> {
         match self.is_noted {
             true => self.note(disk, true),
@@ -85,16 +86,16 @@ mod tests {
     fn only_the_loss_of_a_machine_leaves_a_doubt_and_only_who_told_it_is_rid_of_it() {
         let disk: Disk = Arc::new(MemFs::default());
         let begin = |machine| Life::begin(&disk, machine).unwrap();
-        assert!(begin(1).is_doubtful, "nobody knows what was before");
+        assert!(begin(1).is_doubtful, "the previous shutdown is unknown");
         let mut first = begin(1);
-        assert!(first.is_doubtful, "nobody was told");
+        assert!(first.is_doubtful, "it was not reported");
         first.end(&disk).unwrap();
-        assert!(begin(1).is_doubtful, "nor is it by an end");
+        assert!(begin(1).is_doubtful, "a clean shutdown does not report it");
         first.told(&disk);
-        assert!(!begin(1).is_doubtful, "a process died");
-        assert!(begin(2).is_doubtful, "a machine did");
+        assert!(!begin(1).is_doubtful, "a process crash loses nothing");
+        assert!(begin(2).is_doubtful, "a power loss may lose log tails");
         begin(1).end(&disk).unwrap();
-        assert!(!begin(2).is_doubtful, "it had ended before");
+        assert!(!begin(2).is_doubtful, "the shutdown was clean");
         assert!(begin(3).is_doubtful);
     }
 }

@@ -1,4 +1,4 @@
-//! ListOffsets and OffsetForLeaderEpoch: where in a partition something is.
+//! ListOffsets and OffsetForLeaderEpoch: offset lookups by timestamp and by leader epoch.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ impl Serve for ListOffsetsRequest {
                 .partitions
                 .iter()
                 .map(|asked| {
-                    // Each may cost a read. Kafka refuses the same.
+                    // Each lookup may cost a read. Kafka also rejects duplicate partitions.
                     let found = match broker.id(&topic.name, asked.index) {
                         Ok(id) if !seen.insert(id) => Err(ErrorCode::INVALID_REQUEST),
                         _ => broker.list(&topic.name, asked),
@@ -100,7 +100,7 @@ impl Broker {
         partition.check_epoch(asked.leader_epoch)?;
         let (own, log) = (partition.epoch()?, partition.log()?);
         let found = match asked.epoch {
-            // The leader of today may have taken nothing yet.
+            // The current epoch may have no records yet.
             epoch if epoch == own => Some((epoch, log.end())),
             epoch if epoch > own => None,
             epoch => log.end_of_epoch(epoch),

@@ -1,4 +1,5 @@
-//! Looking into topics and groups, for people. Any replica tells what it knows to be acknowledged, and who serves a group tells of it.
+//! Read-only access to records and groups, for the HTTP API. Any replica serves the records that it knows to be committed. The
+//! coordinator describes a group.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -11,51 +12,51 @@ use crate::Offset;
 use crate::cluster::Keepers;
 use crate::partition::Partition;
 
-/// A batch that is larger when it is unpacked is not shown.
+/// A batch that decompresses to more than this is not shown.
 const MOST_UNPACKED: usize = 16 << 20;
 
-/// Some of what a partition has.
+/// A page of batches from a partition.
 #[derive(Debug)]
 pub struct Look {
-    /// All that can be seen there.
+    /// The partition's committed offset range.
     pub there: Range<Offset>,
     from: Offset,
     batches: Vec<Bytes>,
 }
 
-/// How far somebody has looked.
+/// The result of iterating over a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Looked {
-    /// What comes next.
+    /// The offset to continue from.
     pub next: Offset,
-    /// So many records were passed over: they cannot be unpacked here.
+    /// The number of records skipped because they cannot be decompressed.
     pub unreadable: usize,
 }
 
-/// A consumer group.
+/// The state and offsets of a consumer group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupLook {
-    /// What it does, in Kafka's words.
+    /// The group state, by its Kafka name.
     pub state: String,
-    /// How many are in.
+    /// The number of members.
     pub members: usize,
-    /// The partitions that it reads, or has read, by topic and number.
+    /// The assigned or committed partitions, by topic and index.
     pub partitions: BTreeMap<(String, i32), ReadPartition>,
 }
 
-/// How a group reads a partition.
+/// A group's position in one partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadPartition {
-    /// What it reads next, if it has ever said so.
+    /// The committed offset, if any.
     pub next: Option<Offset>,
-    /// Where the partition ends, if this broker keeps it.
+    /// The end of the committed records, if this broker has a replica.
     pub end: Option<Offset>,
-    /// Who reads it.
+    /// The assigned member's client id and host.
     pub reader: Option<String>,
 }
 
 impl Look {
-    /// Shows the records, until `takes` does not take one.
+    /// Visits the records until `takes` returns false.
     pub fn records(&self, mut takes: impl FnMut(&Record<'_>) -> bool) -> Looked {
         let mut looked = Looked {
             next: self.from,
@@ -83,16 +84,16 @@ impl Look {
 }
 
 impl Broker {
-    /// What can be seen of a partition, if it is kept here.
+    /// The committed offset range of a local replica.
     pub fn seen(&self, topic: &str, index: i32) -> Option<Range<Offset>> {
         let id = self.id(topic, index).ok()?;
         self.partitions.get(&id)?.seen().ok()
     }
 
-    /// Looks into a partition, from an offset on or else at its last records: at so many offsets at least, unless they have more bytes.
+    /// Reads batches that cover `offsets` offsets, up to about `bytes`. Starts at `from`, or else reads the last records.
     ///
     /// # Errors
-    /// There is none, it is kept elsewhere, or cannot be read.
+    /// The partition does not exist, has no replica here, or cannot be read.
     pub fn look(
         &mut self,
         topic: &str,
@@ -114,16 +115,16 @@ impl Broker {
         })
     }
 
-    /// The groups that are served here.
+    /// The groups that this broker coordinates.
     pub fn groups(&self) -> Vec<String> {
         let known = self.known_groups().into_iter();
         known.map(|(name, _)| name.to_owned()).collect()
     }
 
-    /// A group that is served here.
+    /// The state and offsets of a group.
     ///
     /// # Errors
-    /// It is not, or there is none.
+    /// This broker is not its coordinator, or the group does not exist.
     pub fn group_look(&self, name: &str) -> Result<GroupLook, ErrorCode> {
         self.serves(name)?;
         let known = self.offsets.get(name);
@@ -152,13 +153,13 @@ impl Broker {
         })
     }
 
-    /// Where the broker is that serves a group.
+    /// The host of a group's coordinator.
     pub fn host_of_group(&self, group: &str) -> Option<&str> {
         let (_, member) = self.coordinator(group).ok()?;
         Some(&member.host)
     }
 
-    /// Where the other brokers are that serve groups.
+    /// The hosts of the other group coordinators.
     pub fn hosts_of_groups(&self) -> BTreeSet<&str> {
         let state = &self.seat.state;
         let topic = state.topics.get(offsets::TOPIC);
@@ -170,7 +171,7 @@ impl Broker {
     }
 }
 
-/// Batches of these offsets, the last one perhaps with others behind; a log reads no two segments at a time.
+/// Reads batches that cover these offsets, and possibly more. It loops because one read stays within a segment.
 fn read(
     partition: &mut Partition,
     mut offsets: Range<Offset>,
@@ -189,7 +190,7 @@ fn read(
     Ok(batches)
 }
 
-/// The batches that lie there.
+/// Iterates over consecutive batches.
 fn each(mut batches: &[u8]) -> impl Iterator<Item = Batch<'_>> {
     std::iter::from_fn(move || {
         let batch = Batch::first(batches).ok()?;

@@ -17,7 +17,7 @@ impl Serve for MetadataRequest {
         if broker.version() > 0 {
             return broker.look_up(self, call, now);
         }
-        // Who has heard of no topic yet must not say that there is none: producers would give up what they have to send.
+        // Wait for the first metadata. Reporting a topic as unknown would make producers drop their records.
         let call = call.clone();
         let then = move |broker: &mut Broker, now| {
             if let Some(answer) = broker.look_up(self, &call, now) {
@@ -30,7 +30,7 @@ impl Serve for MetadataRequest {
 }
 
 impl Broker {
-    /// Answers by what is known, or later, when what is missing was made.
+    /// Responds from the current metadata, or later, after missing topics are auto-created.
     fn look_up(
         &mut self,
         request: MetadataRequest,
@@ -111,7 +111,7 @@ impl Broker {
                 rack: Some(member.zone.clone()).filter(|zone| !zone.is_empty()),
             })
             .collect();
-        // Whoever asks before the others know this broker shall find it again.
+        // Always list this broker, so that a client that connects before it has registered can reach it again.
         if brokers.iter().all(|broker| broker.id != own.broker) {
             brokers.push(MetadataBroker {
                 id: own.broker,
@@ -123,7 +123,7 @@ impl Broker {
         MetadataAnswer {
             brokers,
             cluster: Some(own.cluster.clone()),
-            // Any broker takes changes of topics, and hands them on.
+            // Any broker accepts admin requests and forwards them to the controller.
             controller: own.broker,
             topics: names.iter().map(|name| self.describe(name)).collect(),
             ..MetadataAnswer::default()
@@ -155,7 +155,7 @@ impl Broker {
         let state = &self.seat.state;
         let here = self.id(topic, index).ok();
         let here = here.and_then(|id| self.partitions.get(&id));
-        // If there was another who could lead, the controller would have said so.
+        // Report an offline log as leaderless. If another replica could lead, the controller would have elected it.
         let is_damaged = here.is_some_and(|here| here.epoch().is_ok() && here.fault().is_some());
         let leader = match is_damaged {
             true => Keepers::NOBODY,

@@ -1,4 +1,4 @@
-//! What a broker does: it answers clients, and is one of many.
+//! The broker: dispatches client requests, runs the delayed operations and takes part in the cluster.
 
 mod adrift;
 mod clean;
@@ -52,10 +52,10 @@ pub use look::{GroupLook, Look, Looked, ReadPartition};
 pub use produce::Produced;
 pub use serve::BadRequest;
 
-/// How often what is old is looked for.
+/// `log.retention.check.interval.ms`. Offset expiry runs at the same interval.
 const RETAIN_EVERY: Millis = 30_000;
 
-/// A partition; no other ever has the same.
+/// A topic id and partition index. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartitionId {
     topic: u128,
@@ -63,17 +63,17 @@ pub struct PartitionId {
 }
 
 impl PartitionId {
-    /// Those of a topic.
+    /// The id range of a topic's partitions.
     fn all_of(topic: u128) -> RangeInclusive<Self> {
         let [first, last] = [0, i32::MAX].map(|index| Self { topic, index });
         first..=last
     }
 }
 
-/// Flushes of partitions, which wait for the disk apart from the broker. Those of one round can run side by side.
+/// One round of flush jobs. They run off the event loop, and may run in parallel.
 pub type Flushes = Vec<(PartitionId, Flush)>;
 
-/// A broker.
+/// A sans-I/O Kafka broker.
 pub struct Broker {
     disk: Disk,
     settings: Settings,
@@ -83,20 +83,20 @@ pub struct Broker {
     clients: Clients,
     seat: seat::Seat,
     adrift: adrift::Adrift,
-    /// What it had agreed on when it was alone: several begin with it.
+    /// The standalone metadata, with which broker 0 bootstraps a cluster.
     beginning: State,
     partitions: BTreeMap<PartitionId, Partition>,
-    /// Some that it is to keep are not made yet.
+    /// Whether some assigned replicas have no log yet.
     lacks_logs: bool,
-    /// Those that may have something to flush.
+    /// The partitions that may need a flush.
     dirty: BTreeSet<PartitionId>,
     followers: BTreeMap<i32, replicas::Follower>,
     leaders: BTreeMap<i32, replicas::Leader>,
     last_request: i64,
     repeat_at: Millis,
-    /// Damaged partitions of which the others were told.
+    /// Offline replicas that have been reported to the controller.
     repairing: BTreeSet<PartitionId>,
-    /// What can be given to producers.
+    /// The unused part of this broker's producer id block.
     producer_ids: Range<i64>,
     produces: BTreeMap<Ticket, produce::Waiting>,
     produced: Vec<Produced>,
@@ -105,26 +105,26 @@ pub struct Broker {
     /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
     clock_skew: Millis,
     fetches: BTreeMap<Ticket, fetch::Waiting>,
-    /// See [`Broker::set_room`].
+    /// See [`Broker::set_fetch_budget`].
     room: usize,
     commits: BTreeMap<Ticket, offsets::Waiting>,
     forgetting: BTreeMap<Ticket, forget::Waiting>,
     group_writes: BTreeMap<Ticket, group_store::PendingWrite>,
     cuts: BTreeMap<Ticket, cut::Waiting>,
-    /// When requests that wait are answered at the latest.
+    /// The deadlines of all delayed operations.
     deadlines: BTreeSet<(Millis, Ticket)>,
     groups: BTreeMap<String, Group>,
-    /// The memory that they take.
+    /// The estimated memory use of the groups.
     group_bytes: usize,
-    /// The partitions whose groups are served here, and since which epoch.
+    /// The offsets partitions that this coordinator has loaded, with the leader epoch.
     loaded: BTreeMap<i32, (PartitionId, i32)>,
-    /// How far each of these groups has come.
+    /// The committed offsets, by group.
     offsets: BTreeMap<String, offsets::Offsets>,
-    /// The memory that this takes, at most.
+    /// An upper estimate of their memory use.
     offset_bytes: usize,
-    /// When somebody heard of each of them last.
+    /// When each group was last active.
     heard_of: BTreeMap<String, Millis>,
-    /// Where they leave records unread.
+    /// Subscribed partitions that no member is assigned to.
     unread: unread::Unread,
     retain_at: Millis,
     /// Partitions whose active segment is still to be checked against `segment.ms`.
@@ -135,11 +135,11 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Opens what is on the disk. A partition that is damaged is out of use; the others are served, as soon as the cluster says
-    /// whose they are.
+    /// Opens the logs on the disk. A corrupt partition stays offline. The others are served once the metadata assigns their
+    /// roles.
     ///
     /// # Errors
-    /// The disk refused, or what it says of topics is damaged.
+    /// An I/O error, or a corrupt identity or manifest file.
     pub fn open(disk: Disk, settings: Settings, now: Millis) -> Result<Self, LogError> {
         let mut rng = fastrand::Rng::with_seed(settings.seed);
         let beginning = match settings.brokers {
@@ -192,35 +192,35 @@ impl Broker {
         Ok(broker)
     }
 
-    /// Somebody connects.
+    /// Registers a connection with no host.
     pub fn connect(&mut self) -> ClientId {
         self.connect_from(String::new())
     }
 
-    /// Somebody connects from a host.
+    /// Registers a connection from a host.
     pub fn connect_from(&mut self, host: String) -> ClientId {
         self.clients.connect(host)
     }
 
-    /// Somebody is gone.
+    /// Removes a connection.
     pub fn disconnect(&mut self, client: ClientId) {
         self.clients.disconnect(client);
         self.adrift.forget(client);
     }
 
-    /// Whether a request is one for which its client's earlier ones need not be answered yet. All others are taken one by one, as Kafka
-    /// does it: they see what was done before them, and their answers may be long.
+    /// Whether a request may start while earlier ones of its connection are in flight. All others run one at a time, as in Kafka:
+    /// they must see earlier effects, and their responses may be large.
     pub fn is_pipelined(frame: &[u8]) -> bool {
         let api = frame.first_chunk().map(|api| i16::from_be_bytes(*api));
         api.is_some_and(|api| [ProduceRequest::KEY, OffsetCommitRequest::KEY].contains(&api))
     }
 
-    /// How many requests of a client are not answered.
+    /// The number of in-flight requests on a connection.
     pub fn owed(&self, client: ClientId) -> usize {
         self.clients.owed(client)
     }
 
-    /// Takes a request: a frame without its length.
+    /// Handles a request frame without its length prefix.
     ///
     /// # Errors
     /// The caller must close the connection: the request is malformed, or it failed and has no response.
@@ -233,17 +233,17 @@ impl Broker {
         serve::request(self, client, frame, now)
     }
 
-    /// The answers whose turn has come.
+    /// Takes the responses that are ready to send.
     pub fn answers(&mut self) -> Vec<(ClientId, Frame)> {
         self.clients.answers()
     }
 
-    /// What became of requests to append records since the last call.
+    /// Takes the outcomes of the produce requests completed since the last call, for metrics.
     pub fn produced(&mut self) -> Vec<Produced> {
         std::mem::take(&mut self.produced)
     }
 
-    /// Begins to make durable what was appended since.
+    /// Starts a flush of every partition with new records.
     pub fn begin_flush(&mut self, now: Millis) -> Flushes {
         let mut flushes = Flushes::new();
         for id in std::mem::take(&mut self.dirty) {
@@ -256,7 +256,7 @@ impl Broker {
         flushes
     }
 
-    /// Takes back what [`Broker::begin_flush`] gave, and what became of it.
+    /// Applies the result of a flush from [`Broker::begin_flush`].
     pub fn end_flush(
         &mut self,
         id: PartitionId,
@@ -264,7 +264,7 @@ impl Broker {
         became: io::Result<()>,
         now: Millis,
     ) {
-        // A topic may be gone meanwhile.
+        // The topic may have been deleted in the meantime.
         if let Some(partition) = self.partitions.get_mut(&id) {
             partition.end_flush(flush, became);
             if partition.log().is_ok_and(|log| log.flushed() < log.end()) {
@@ -275,12 +275,12 @@ impl Broker {
         }
     }
 
-    /// Whether something waits to be flushed.
+    /// Whether any partition may need a flush.
     pub fn is_dirty(&self) -> bool {
         !self.dirty.is_empty()
     }
 
-    /// Does what is due. When it wants to be called next.
+    /// Runs the timers that are due. Returns the next deadline.
     pub fn tick(&mut self, now: Millis) -> Millis {
         while let Some((_, ticket)) = self
             .deadlines
@@ -317,10 +317,10 @@ impl Broker {
             .map_or(next, |(due, _)| next.min(*due))
     }
 
-    /// Ends it, so that the next start is quick. What comes after that is not for this process any more.
+    /// Closes all logs cleanly, so that the next start is fast. Later metadata no longer applies to this process.
     ///
     /// # Errors
-    /// The disk refused.
+    /// An I/O error.
     pub fn close(&mut self) -> Result<(), LogError> {
         self.seat.session = 0;
         let mut is_whole = true;
@@ -337,22 +337,22 @@ impl Broker {
         }
     }
 
-    /// The number of its disk, which no other disk has.
+    /// The unique id of its disk.
     pub fn incarnation(&self) -> i64 {
         self.identity.incarnation
     }
 
-    /// How many topics there are, and how many partitions are kept here.
+    /// The number of topics, and of local replicas.
     pub fn size(&self) -> (usize, usize) {
         (self.seat.state.topics.len(), self.partitions.len())
     }
 
-    /// When the first of those who wait is answered at the latest.
+    /// The earliest deadline of a delayed operation.
     pub fn deadline(&self) -> Option<Millis> {
         self.deadlines.first().map(|(due, _)| *due)
     }
 
-    /// The partitions that are out of use here: topic, number, and why.
+    /// The offline local replicas: topic, partition index and error.
     pub fn faults(&self) -> impl Iterator<Item = (&str, i32, &LogError)> {
         self.partitions.iter().filter_map(|(id, partition)| {
             let fault = partition.fault()?;
@@ -361,7 +361,7 @@ impl Broker {
         })
     }
 
-    /// Whether the disk belongs to the cluster whose state began with this.
+    /// Whether the disk belongs to the cluster metadata with this uid.
     fn belongs(&mut self, birth: i64) -> bool {
         self.identity.belongs(&self.disk, birth)
     }
@@ -371,13 +371,13 @@ impl Broker {
         self.clients.answer(call.ticket, frame);
     }
 
-    /// Something was appended to a partition.
+    /// Schedules flush and replication after an append.
     fn appended(&mut self, id: PartitionId) {
         self.dirty.insert(id);
         self.changed(id);
     }
 
-    /// Looks what has changed for those who wait for a partition.
+    /// Advances a partition's high watermark and completes its delayed operations.
     fn look_after(&mut self, id: PartitionId, now: Millis) {
         let Some(partition) = self.partitions.get_mut(&id) else {
             return;
@@ -411,7 +411,7 @@ impl Broker {
         }
     }
 
-    /// A partition of a topic, wherever it is.
+    /// Resolves a topic name and partition index, whether or not the replica is local.
     fn id(&self, topic: &str, index: i32) -> Result<PartitionId, ErrorCode> {
         let topic = self.seat.state.topics.get(topic);
         let has_it = |partitions: usize| (0..partitions as i32).contains(&index);
@@ -420,7 +420,7 @@ impl Broker {
         Ok(PartitionId { topic, index })
     }
 
-    /// A partition of a topic that is kept here.
+    /// Looks up a local replica.
     fn partition(
         &mut self,
         topic: &str,

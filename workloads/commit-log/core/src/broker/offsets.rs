@@ -1,5 +1,5 @@
-//! How far each group has come. It is kept in a compacted topic, as in Kafka and in its format, and acknowledged as any record is; nothing
-//! is told of a group before its partition was read. Whoever leads the partition serves its groups.
+//! OffsetCommit and OffsetFetch. Offsets are stored in the compacted `__consumer_offsets` topic, in Kafka's format and with
+//! `acks=all`. The leader of a partition coordinates its groups, and serves them only after it has loaded the partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,63 +18,63 @@ use crate::partition::{Partition, Until};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
-/// The topic.
+/// The offsets topic.
 pub const TOPIC: &str = "__consumer_offsets";
-/// How many partitions it has. Where a group is kept hangs on it, so it never changes.
+/// `offsets.topic.num.partitions`. Groups are hashed onto it, so it must never change.
 pub const PARTITIONS: i32 = 8;
-/// The size of its segments.
+/// The topic's `segment.bytes`.
 const SEGMENT: &str = "4194304";
-/// What is said at once of a group is never too much.
+/// The topic's `max.message.bytes`: unlimited, so that any group's records fit.
 const LARGEST: &str = "2147483647";
-/// The most that a client may leave with an offset.
+/// `offset.metadata.max.bytes`.
 const LONGEST_METADATA: usize = 4096;
-/// The memory that the offsets of all groups take at most; then those that are there can still move.
+/// Memory limit for the offsets of all groups. At the limit, existing offsets can still be updated.
 const MOST_BYTES: usize = 64 << 20;
-/// What a group or an offset takes beside its words.
+/// Estimated memory per group or offset, excluding its strings.
 const OVERHEAD: usize = 128;
-/// So much is read at a time.
+/// Bytes per read.
 const PIECE: usize = 1 << 20;
-/// The structures lie as messages that are not flexible.
+/// Keys and values use the non-flexible encoding.
 const FORMAT: Version = Version::new(0, 1);
 
 quorate_kafka::message! {
-    /// The key of a record.
+    /// Kafka's `OffsetCommitKey`.
     struct Key {
-        /// What it is a key of: 0 and 1 are this.
+        /// The key version. 0 and 1 mark an offset commit.
         format: i16 = 1,
-        /// The group.
+        /// The group id.
         group: String,
-        /// The topic that it reads.
+        /// The topic name.
         topic: String,
-        /// The partition.
+        /// The partition index.
         partition: i32,
     }
 
-    /// How far a group has come in a partition.
+    /// A committed offset: Kafka's `OffsetCommitValue`.
     struct Committed {
-        /// How the rest lies.
+        /// The schema version.
         format: i16 = 3,
-        /// The offset that comes next.
+        /// The next offset to consume.
         offset: i64,
-        /// The epoch of the last record.
+        /// The leader epoch of the last consumed record.
         leader_epoch: i32,
-        /// What the client left there.
+        /// The client's metadata.
         metadata: String,
-        /// When.
+        /// The commit timestamp.
         time: i64,
     }
 }
 
-/// What is known of a group, by topic and partition.
+/// A group's committed offsets, by topic and partition.
 pub type Offsets = BTreeMap<(String, i32), Committed>;
 
-/// Partitions of which a group knows something.
+/// A set of topic names and partition indexes.
 pub type Places = BTreeSet<(String, i32)>;
 
-/// A record to be: key and value; without a value the key is forgotten.
+/// An encoded key and value. A value of `None` is a tombstone.
 pub type Encoded = (Vec<u8>, Option<Vec<u8>>);
 
-/// A request whose offsets are not acknowledged yet.
+/// An OffsetCommit that waits for its records to be replicated.
 pub struct Waiting {
     call: Call,
     group: String,
@@ -135,7 +135,7 @@ impl Serve for OffsetFetchRequest {
 }
 
 impl Broker {
-    /// What the controller is asked for the topic to be made.
+    /// The command that creates the offsets topic.
     pub(super) fn offsets_creation(&mut self) -> Command {
         self.creation(Wanted {
             partitions: Some(PARTITIONS),
@@ -144,7 +144,7 @@ impl Broker {
         })
     }
 
-    /// That this broker serves a group, and knows what was said of it.
+    /// Checks that this broker is a group's coordinator and has loaded it.
     pub(super) fn serves(&self, group: &str) -> Result<(), ErrorCode> {
         let id = self.id(TOPIC, home(group));
         let partition = id.ok().and_then(|id| self.partitions.get(&id));
@@ -159,8 +159,8 @@ impl Broker {
         }
     }
 
-    /// Begins to serve the groups of a partition when everything can be read that was acknowledged before, and ends it when another
-    /// broker leads.
+    /// Loads an offsets partition once this broker leads it and the high watermark covers all earlier epochs. Unloads it when the
+    /// leader epoch changes.
     pub(super) fn keep_groups(&mut self, id: PartitionId, now: Millis) {
         if self.id(TOPIC, id.index) != Ok(id) {
             return;
@@ -183,18 +183,18 @@ impl Broker {
         }
     }
 
-    /// Reads all that is kept in a partition.
+    /// Replays an offsets partition.
     fn load_offsets(&mut self, id: PartitionId, now: Millis) {
         let log = self.partitions.get(&id).and_then(|one| one.log().ok());
         let mut next = log.map_or(0, crate::log::Log::start);
-        // What cannot be read puts its partition out of use, and the groups with it.
+        // A read error takes the partition offline, and its groups with it.
         while let Some(partition) = self.partitions.get_mut(&id)
             && let Ok(bytes) = partition.read(next, PIECE, true)
             && let Some(end) = self.load(&bytes, now)
         {
             next = end;
         }
-        // Topics may have gone while nobody served these groups.
+        // Topics may have been deleted while these groups had no coordinator.
         let topics = &self.seat.state.topics;
         self.offsets.retain(|group, known| {
             if home(group) == id.index {
@@ -205,7 +205,7 @@ impl Broker {
         self.weigh_offsets();
     }
 
-    /// Counts anew what memory they take: what is forgotten is not counted off.
+    /// Recomputes the memory estimate, which deletions do not reduce.
     pub(super) fn weigh_offsets(&mut self) {
         let groups = self.offsets.iter().map(|(group, known)| {
             let each = known
@@ -216,12 +216,12 @@ impl Broker {
         self.offset_bytes = groups.sum();
     }
 
-    /// Takes notice of these batches. The offset behind them, if there are any.
+    /// Replays batches. Returns the offset after the last one, if there is any.
     fn load(&mut self, mut bytes: &[u8], now: Millis) -> Option<Offset> {
         let mut end = None;
         while let Ok(batch) = Batch::first(bytes) {
             for record in batch.records().map_while(Result::ok) {
-                // Others may keep other things there.
+                // Records with unknown keys are skipped.
                 let _ = match record.key.and_then(|key| decode(key).ok()) {
                     Some(group_store::KEY_VERSION) => self.load_group(&record, now),
                     _ => self.load_record(&record),
@@ -289,7 +289,7 @@ impl Broker {
         })
     }
 
-    /// Appends offsets; they hold when they are acknowledged.
+    /// Appends offsets. They become visible once they are replicated.
     fn commit(&mut self, waiting: Waiting, now: Millis) {
         let (ticket, index) = (waiting.call.ticket, home(&waiting.group));
         let records: Vec<_> = records(&waiting.group, &waiting.offsets).collect();
@@ -305,7 +305,7 @@ impl Broker {
         }
     }
 
-    /// Answers the offsets of the first record and behind the last one.
+    /// Appends records to an offsets partition. Returns their base offset and end offset.
     pub(super) fn append_offsets(
         &mut self,
         index: i32,
@@ -324,7 +324,7 @@ impl Broker {
         appended
     }
 
-    /// The offsets of a request are safe, or never will be.
+    /// Completes an OffsetCommit whose records have been replicated or have failed.
     pub(super) fn acknowledge_commit(&mut self, ticket: Ticket, error: ErrorCode) {
         let Some(mut waiting) = self.commits.remove(&ticket) else {
             return;
@@ -366,7 +366,7 @@ impl Broker {
             .map(|topic| {
                 let partitions = topic.partitions.iter().filter_map(|index| {
                     let known = offsets.get_key_value(&(topic.name.clone(), *index));
-                    // What was left with it may be long.
+                    // Drop duplicates, because the metadata may be large.
                     if known.is_some_and(|(place, _)| !seen.insert(place)) {
                         return None;
                     }
@@ -394,7 +394,7 @@ impl Broker {
     }
 }
 
-/// What is set for the topic.
+/// The configs of the offsets topic.
 pub fn settings() -> Vec<NewSetting> {
     let settings = [
         ("cleanup.policy", "compact"),
@@ -408,7 +408,7 @@ pub fn settings() -> Vec<NewSetting> {
     settings.into()
 }
 
-/// The memory that an offset takes.
+/// The estimated memory use of one offset.
 fn weight(topic: &str, metadata: &str) -> usize {
     OVERHEAD + topic.len() + metadata.len()
 }
@@ -417,13 +417,13 @@ fn partition_is_settled(partition: Option<&Partition>) -> bool {
     partition.is_some_and(Partition::is_settled)
 }
 
-/// Offsets of a group as records.
+/// Encodes a group's offsets as records.
 fn records<'o>(group: &'o str, offsets: &'o Offsets) -> impl Iterator<Item = Encoded> + 'o {
     let records = offsets.iter();
     records.map(move |(place, committed)| (key(group, place), Some(encode(committed))))
 }
 
-/// The records by which a group forgets some of them.
+/// The tombstones for a group's offsets in these partitions.
 pub fn deletions(group: &str, places: &Places) -> Vec<Encoded> {
     places
         .iter()
@@ -440,7 +440,7 @@ fn key(group: &str, (topic, partition): &(String, i32)) -> Vec<u8> {
     })
 }
 
-/// Every partition of which something is known.
+/// All partitions with a committed offset.
 fn all(offsets: &Offsets) -> Vec<OffsetTopic> {
     let mut topics: Vec<OffsetTopic> = Vec::new();
     for (name, partition) in offsets.keys() {
@@ -455,7 +455,7 @@ fn all(offsets: &Offsets) -> Vec<OffsetTopic> {
     topics
 }
 
-/// The partition that keeps a group, by the hash that Kafka uses.
+/// The offsets partition of a group, using Kafka's hash.
 pub fn home(group: &str) -> i32 {
     let units = group.encode_utf16();
     let hash = units.fold(0i32, |hash, unit| {

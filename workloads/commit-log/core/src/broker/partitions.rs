@@ -1,4 +1,4 @@
-//! CreatePartitions and ElectLeaders: more partitions for a topic, and who leads them.
+//! CreatePartitions and ElectLeaders.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
@@ -92,7 +92,7 @@ impl Serve for ElectLeadersRequest {
                     }
                 });
                 let mut partitions: Vec<_> = partitions.collect();
-                // Who asks for all wants to hear of what changed.
+                // An election of all partitions reports only those that needed one.
                 let is_news = |one: &ElectedPartition| one.error != ErrorCode::ELECTION_NOT_NEEDED;
                 partitions.retain(|one| !is_everywhere || is_news(one));
                 ElectedTopic {
@@ -121,20 +121,20 @@ impl Broker {
     ) -> Result<Grow, (ErrorCode, String)> {
         let topic = self.seat.state.topics.get(&wanted.name);
         let Some(topic) = topic else {
-            let why = "there is no such topic".into();
+            let why = "the topic does not exist".into();
             return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
         };
         if wanted.name == offsets::TOPIC {
-            let why = "where a group is kept hangs on the number of these".into();
+            let why = "the partition count of the offsets topic is fixed, because groups are hashed onto it".into();
             return Err((ErrorCode::INVALID_PARTITIONS, why));
         }
         if wanted.assignments.is_some() {
-            let why = "who keeps what is this cluster's to say".into();
+            let why = "manual replica assignment is not supported".into();
             return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why));
         }
         let has = topic.partitions.len();
         if wanted.partitions <= has as i32 {
-            let why = format!("the topic has {has} partitions, and never fewer or the same anew");
+            let why = format!("the topic has {has} partitions; the new count must be higher");
             return Err((ErrorCode::INVALID_PARTITIONS, why));
         }
         Ok(Grow {

@@ -1,4 +1,4 @@
-//! Produce: appended at once; answered when every replica that is in sync has flushed it, or, with `acks=1`, the leader.
+//! Produce: appends at once, and responds when the whole ISR has flushed the batch, or only the leader with `acks=1`.
 
 use std::collections::BTreeSet;
 
@@ -13,28 +13,28 @@ use crate::clients::{Call, Frame, Ticket};
 use crate::partition::{Place, Until};
 use crate::{Millis, Offset};
 
-/// What a client is not to blame for.
+/// The errors that count against the service, not the client.
 const OWN_FAULTS: [ErrorCode; 3] = [
     ErrorCode::KAFKA_STORAGE_ERROR,
     ErrorCode::NOT_ENOUGH_REPLICAS,
     ErrorCode::REQUEST_TIMED_OUT,
 ];
 
-/// What became of a request to append records.
+/// The outcome of a produce request, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Produced {
-    /// When it came.
+    /// When the request arrived.
     pub came: Millis,
-    /// Whether it was served, or something was wrong with itself.
+    /// Whether it succeeded or failed only through the client's fault.
     pub is_served: bool,
 }
 
-/// A request that is appended and not yet acknowledged.
+/// A produce request that waits in the purgatory for its acks.
 pub struct Waiting {
     call: Call,
     came: Millis,
     answer: ProduceAnswer,
-    /// The partitions that are not.
+    /// The partitions that are not acknowledged yet.
     open: BTreeSet<Place>,
     due: Millis,
 }
@@ -145,21 +145,21 @@ impl Broker {
         let appended = partition.append(records, until, now);
         let is_unflushed = partition.is_unflushed();
         self.appended(id);
-        // The next round of flushes may have to wait for those of other topics.
+        // Acknowledge now: the next flush round may be delayed by other topics.
         if is_unflushed {
             self.look_after(id, now);
         }
         appended
     }
 
-    /// The records for which a batch was refused: its client may send the others again.
+    /// The records that caused a batch to be rejected. The client may resend the others.
     fn blamed(&mut self, topic: &str, batch: &ProducePartition) -> Vec<RecordError> {
         let partition = self.partition(topic, batch.index).ok();
         let records = batch.records.as_deref().unwrap_or_default();
         let blamed = partition.map(|(_, partition)| partition.blamed(records));
         let errors = blamed.into_iter().flatten().map(|index| RecordError {
             index,
-            message: Some("a record of a table has a key".into()),
+            message: Some("a compacted topic requires a key on every record".into()),
         });
         errors.collect()
     }
@@ -174,7 +174,7 @@ impl Broker {
         log.map_or(-1, crate::log::Log::start)
     }
 
-    /// A partition has what it was sent, or never will.
+    /// Handles the acknowledgement or failure of one partition.
     pub(super) fn acknowledge_produce(&mut self, ticket: Ticket, place: Place, error: ErrorCode) {
         let Some(waiting) = self.produces.get_mut(&ticket) else {
             return;
@@ -188,7 +188,7 @@ impl Broker {
         }
     }
 
-    /// Nobody waits any longer.
+    /// Expires a delayed produce: the unacknowledged partitions time out.
     pub(super) fn give_up_produce(&mut self, ticket: Ticket) {
         if let Some(waiting) = self.produces.get_mut(&ticket) {
             for place in std::mem::take(&mut waiting.open) {

@@ -1,4 +1,4 @@
-//! InitProducerId: ids that no producer had before. A broker gets them by the thousand, and what it has not given is never given.
+//! InitProducerId: allocates unique ids to idempotent producers. A broker gets them in blocks, and unused ids are never reused.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{InitProducerIdAnswer, InitProducerIdRequest};
@@ -21,7 +21,7 @@ impl Serve for InitProducerIdRequest {
         let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
             let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
             if let Some(outcome) = outcome.filter(|outcome| outcome.error == ErrorCode::NONE) {
-                // Others may have asked meanwhile, and have got some, too.
+                // A concurrent request may have fetched a block too. The rest of that one is discarded.
                 broker.producer_ids = outcome.number..outcome.number + PRODUCER_IDS;
             }
             let next = broker.producer_ids.next();

@@ -1,6 +1,6 @@
-//! How partitions get from leaders to followers. A follower says how far it is and asks for more; its leader answers when there is
-//! something. One answer is under way to each follower at a time, whatever the number of partitions. How far a follower has flushed
-//! it says as soon as it has, unasked.
+//! Replication: the replica fetch protocol between followers and leaders. A follower reports its positions and asks for more, and
+//! the leader responds when it has data. One fetch per follower is in flight, for all partitions. A follower reports each flush
+//! at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -9,38 +9,38 @@ use super::{Broker, PartitionId};
 use crate::Millis;
 use crate::cluster::{Command, Feed, Follow, Message, Piece, Step, Sync};
 
-/// So much is in an answer, unless a batch is larger.
+/// The size after which a replica fetch response is closed.
 const FEED_BYTES: usize = 4 << 20;
-/// So much of one partition.
+/// The size limit per partition, unless a batch is larger.
 const PIECE_BYTES: usize = 1 << 20;
-/// Messages may be lost: so often all is said again.
+/// Followers resend all positions at this interval, because messages may be lost.
 const REPEAT_EVERY: Millis = 1000;
 
-/// A broker that follows partitions of this one.
+/// The leader's state for one follower broker.
 #[derive(Debug, Default)]
 pub struct Follower {
-    /// Its request that waits for something; 0: none.
+    /// The number of its pending fetch, or 0.
     request: i64,
-    /// The partitions of which it lacks something.
+    /// The partitions in which it is behind.
     behind: BTreeSet<PartitionId>,
-    /// The one that it got something of last: others are first.
+    /// The partition served last, for round-robin.
     last: Option<PartitionId>,
 }
 
-/// A broker that this one follows.
+/// The follower's state for one leader broker.
 #[derive(Debug, Default)]
 pub struct Leader {
-    /// The request that it has not answered; 0: none.
+    /// The number of the in-flight fetch, or 0.
     request: i64,
-    /// Partitions of which it does not know yet how far they are here.
+    /// The partitions whose position has not been reported yet.
     changed: BTreeSet<PartitionId>,
 }
 
-/// Followers that may have spoken to this leader before it was one, or before it knew them: partitions and epochs.
+/// Partitions and epochs to announce, by follower. Its earlier fetch may have arrived before this broker led or knew it.
 pub type Greetings = BTreeMap<i32, Vec<(PartitionId, i32)>>;
 
 impl Broker {
-    /// Has followers say how far they are. Who does not know this leader yet will say so when he does.
+    /// Asks followers to report their positions. One that does not know this leader yet reports once it does.
     pub(super) fn greet(&mut self, greetings: Greetings) {
         for (to, partitions) in greetings {
             let pieces = partitions.into_iter().map(|(id, epoch)| Piece {
@@ -55,7 +55,7 @@ impl Broker {
         }
     }
 
-    /// A partition has more than before, or its leader is new.
+    /// Schedules replication messages after a partition's log or leader changed.
     pub(super) fn changed(&mut self, id: PartitionId) {
         let Some(partition) = self.partitions.get(&id) else {
             return;
@@ -72,7 +72,7 @@ impl Broker {
         }
     }
 
-    /// A follower says how far it is.
+    /// Handles a follower's fetch.
     pub(super) fn take_positions(&mut self, from: i32, session: i64, follow: Follow, now: Millis) {
         for position in follow.positions {
             let id = PartitionId {
@@ -98,10 +98,10 @@ impl Broker {
         }
     }
 
-    /// A leader has sent something.
+    /// Handles a leader's fetch response.
     pub(super) fn take_feed(&mut self, from: i32, feed: Feed, now: Millis) {
         let leader = self.leaders.entry(from).or_default();
-        // A greeting is of a leader who has heard of no request.
+        // An announcement means that the leader has no pending fetch from this broker.
         if feed.request == 0 || leader.request == feed.request {
             leader.request = 0;
         }
@@ -118,7 +118,7 @@ impl Broker {
         }
     }
 
-    /// Answers the followers that wait, as far as there is something.
+    /// Responds to the pending fetches for which there is data.
     pub(super) fn feed_followers(&mut self) {
         let waiting = self.followers.iter_mut();
         let waiting = waiting.filter(|(_, one)| one.request != 0 && !one.behind.is_empty());
@@ -130,7 +130,7 @@ impl Broker {
                 let partition = self.partitions.get_mut(&id);
                 let fed = partition.and_then(|partition| partition.feed(*to, PIECE_BYTES));
                 let Some(piece) = fed else {
-                    // It is led elsewhere now, or damaged: who waits for it is told.
+                    // Leadership moved or the log is offline. The next flush round fails its delayed operations.
                     self.dirty.insert(id);
                     continue;
                 };
@@ -150,7 +150,7 @@ impl Broker {
         }
     }
 
-    /// Tells leaders what has changed here, and asks for more.
+    /// Reports changed positions to the leaders and fetches more.
     pub(super) fn follow_leaders(&mut self) {
         for (to, leader) in &mut self.leaders {
             if leader.changed.is_empty() {
@@ -178,7 +178,7 @@ impl Broker {
         }
     }
 
-    /// Says all again, in case it was lost.
+    /// Resends all positions periodically.
     pub(super) fn repeat(&mut self, now: Millis) {
         if now < self.repeat_at {
             return;
@@ -192,7 +192,7 @@ impl Broker {
         }
     }
 
-    /// What the group shall say of those who are in sync here.
+    /// The ISR changes that this broker proposes as a leader.
     pub(super) fn wishes(&mut self, now: Millis) -> Vec<Command> {
         let (state, lag) = (&self.seat.state, self.settings.lag);
         let wishes = self.partitions.iter_mut().filter_map(|(id, partition)| {
@@ -215,7 +215,7 @@ impl Broker {
 }
 
 impl Follower {
-    /// The next partition of which it gets something.
+    /// The next partition to serve, in round-robin order.
     fn next(&mut self) -> Option<PartitionId> {
         let after = self.last.map_or(Unbounded, Excluded);
         let mut later = self.behind.range((after, Unbounded));

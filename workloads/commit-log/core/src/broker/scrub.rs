@@ -1,5 +1,5 @@
-//! All that is kept is verified now and then: a disk forgets, and what is found damaged in time others still have. Of what is found the
-//! same becomes as if a reader had found it. The reading itself is done apart from the broker.
+//! Schedules periodic scrubs, which find corruption while other replicas still have the data. It is handled like corruption found
+//! by a read. The reading runs off the event loop.
 
 use std::ops::Bound::{Excluded, Included, Unbounded};
 
@@ -9,22 +9,22 @@ use super::{Broker, PartitionId};
 use crate::log::Scrub;
 use crate::{Millis, Offset};
 
-/// No more is read in a second: the disk is for clients.
+/// The scrub rate limit, which leaves the disk to clients.
 const BYTES_PER_SECOND: u64 = 8 << 20;
 
-/// How far it is.
+/// The progress of the scrubber.
 #[derive(Debug, Default)]
 pub struct Scrubbing {
-    /// The partition that is gone over, and what is verified of it.
+    /// The current partition and the next offset to verify.
     under_way: Option<(PartitionId, Offset)>,
-    /// The last one.
+    /// The partition that was started last.
     last: Option<PartitionId>,
-    /// Nothing is read before.
+    /// The earliest time of the next step.
     due: Millis,
 }
 
 impl Broker {
-    /// Begins to verify what comes next, if it is time. [`Scrub::run`] does it.
+    /// Starts the next scrub step if one is due. [`Scrub::run`] does the work.
     pub fn begin_scrub(&mut self, now: Millis) -> Option<(PartitionId, Scrub)> {
         if now < self.scrubbing.due {
             return None;
@@ -40,20 +40,20 @@ impl Broker {
         }
     }
 
-    /// Takes it back. Answers the damage, if there is any.
+    /// Applies the result of a scrub step. Returns the error if the replica is offline.
     pub fn end_scrub(&mut self, id: PartitionId, scrub: &Scrub, now: Millis) -> Option<&LogError> {
         self.scrubbing.due = now + (scrub.bytes() * 1000 / BYTES_PER_SECOND) as Millis;
         let next = self.partitions.get_mut(&id)?.end_scrub(scrub, now);
         self.scrubbing.under_way = next.map(|next| (id, next));
         if next.is_none() {
-            // Those who wait are told, and the others asked.
+            // Fail the delayed operations and report the replica to the controller.
             self.look_after(id, now);
             self.seat.hurry(now);
         }
         self.partitions.get(&id)?.fault()
     }
 
-    /// Whose turn it is. A process begins anywhere: one that ends early every time would never come to the last ones.
+    /// The next partition that is due. Each process starts at a random one, or frequent restarts would starve the last ones.
     fn next_to_scrub(&self, now: Millis) -> Option<PartitionId> {
         let anywhere = PartitionId {
             topic: u128::from(self.seat.session.unsigned_abs()) << 64,

@@ -1,4 +1,4 @@
-//! The broker among the others: whom it hears, what it knows of the cluster, and what it asks the controller.
+//! Broker lifecycle: registration, heartbeats, metadata updates, controlled shutdown and requests to the controller.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use crate::cluster::{
 };
 use crate::planted::planted;
 
-/// The controller is asked again and again for so long.
+/// How long a controller request is retried before it fails.
 const PATIENCE: Millis = 10_000;
-/// A controller that misses so many beats is looked for elsewhere.
+/// After this many unanswered heartbeats, the broker probes another controller.
 const MISSED: Millis = 3;
 
-/// What to do with what the controller decides; without it, if it does not.
+/// The callback of a controller request. It gets `None` on a timeout.
 pub type Then = Box<dyn FnOnce(&mut Broker, Option<Vec<Outcome>>, Millis) + Send>;
 
-/// What to do when something is known of the cluster.
+/// A callback that waits for the first metadata.
 type Early = Box<dyn FnOnce(&mut Broker, Millis) + Send>;
 
 struct Asked {
@@ -28,33 +28,33 @@ struct Asked {
     then: Then,
 }
 
-/// See the module.
+/// The broker's session with the controller, and its copy of the metadata.
 pub struct Seat {
-    /// Drawn when the process began.
+    /// A random id of this process.
     pub session: i64,
-    /// The latest that is known of the cluster.
+    /// The latest known metadata.
     pub state: Arc<State>,
-    /// The process is about to end.
+    /// Whether a controlled shutdown is in progress.
     leaves: bool,
-    /// The cluster has known this process.
+    /// Whether this process was ever registered.
     was_member: bool,
     controller: i32,
     heard_at: Millis,
-    /// When a controller that decides answered last.
+    /// When an active controller last responded.
     guided_at: Millis,
     beat_at: Millis,
     asked: BTreeMap<i64, Asked>,
     last_ask: i64,
-    /// What waits for the first word of the cluster, and until when.
+    /// The callbacks that wait for the first metadata, with their deadlines.
     early: Vec<(Millis, Early)>,
-    /// The number of the last message of each process.
+    /// The last message number from each broker session.
     heard: BTreeMap<(i32, i64), i64>,
     out: Vec<(i32, Message)>,
     last_message: i64,
 }
 
 impl Seat {
-    /// That of a process which has heard nobody yet.
+    /// The state of a new process.
     pub fn new(session: i64, now: Millis) -> Self {
         Self {
             session,
@@ -74,22 +74,22 @@ impl Seat {
         }
     }
 
-    /// Says something to another broker, or to the controller there.
+    /// Queues a message for a broker or its controller.
     pub fn send(&mut self, to: i32, message: Message) {
         self.out.push((to, message));
     }
 
-    /// When it has something to do.
+    /// When the next heartbeat is due.
     pub fn due(&self) -> Millis {
         self.beat_at
     }
 
-    /// What is due with the next beat is due now.
+    /// Makes the next heartbeat due now.
     pub fn hurry(&mut self, now: Millis) {
         self.beat_at = now;
     }
 
-    /// Whether a message is newer than those that came before.
+    /// Whether a message is newer than all earlier ones from its session.
     fn is_new(&mut self, envelope: &Envelope) -> bool {
         let last = self
             .heard
@@ -106,47 +106,48 @@ impl Seat {
 }
 
 impl Broker {
-    /// Whether the cluster knows this process.
+    /// Whether this process is registered.
     pub fn is_member(&self) -> bool {
         self.seat
             .state
             .knows(self.settings.broker, self.seat.session)
     }
 
-    /// What the brokers have agreed on, as far as this one knows.
+    /// The latest metadata that this broker has.
     pub fn agreed(&self) -> &Arc<State> {
         &self.seat.state
     }
 
-    /// The version of the cluster's state as this broker knows it.
+    /// The version of that metadata.
     pub fn version(&self) -> i64 {
         self.seat.state.version
     }
 
-    /// Whether another process has this broker's number now: this one is of no use any more.
+    /// Whether another process has registered with this broker id. This process must then exit.
     pub fn is_replaced(&self) -> bool {
         self.seat.was_member && !self.is_member()
     }
 
-    /// Whether what the brokers agree on is not what this disk was used for: it keeps its topics, and serves none.
+    /// Whether the disk belongs to different cluster metadata. The broker then keeps its topics but serves none.
     pub fn is_estranged(&self) -> bool {
         let birth = self.identity.birth;
         self.is_member() && birth != 0 && birth != self.seat.state.birth
     }
 
-    /// How many partitions could take nothing if this broker went now, though others keep them, too.
+    /// The number of partitions that would fall below `min.insync.replicas` if this broker stopped, although they have spare
+    /// replicas.
     pub fn needed_by(&self) -> usize {
         let own = self.settings.broker;
         self.count(|keepers, least| keepers.needs(own, least))
     }
 
-    /// How many partitions others lead that have records which are not here yet.
+    /// The number of under-replicated partitions in which this broker is a follower outside the ISR.
     pub fn lags_in(&self) -> usize {
         let own = self.settings.broker;
         self.count(|keepers, _| keepers.lags(own))
     }
 
-    /// How many partitions others lead that this broker keeps first, and is to lead again.
+    /// The number of partitions that prefer this broker but are led by another.
     pub fn displaced_in(&self) -> usize {
         let own = self.settings.broker;
         self.count(|keepers, _| {
@@ -156,7 +157,7 @@ impl Broker {
     }
 
     /// The partitions with a replica here that have no leader although this broker is live, by topic and index. Those in
-    /// [`Broker::faults`] are left out.
+    /// [`Broker::offline_replicas`] are left out.
     pub fn leaderless(&self) -> Vec<(&str, i32)> {
         let (state, own) = (&self.seat.state, self.settings.broker);
         let mut found = Vec::new();
@@ -193,18 +194,18 @@ impl Broker {
         counted.sum()
     }
 
-    /// Has others lead what this broker leads, before its process ends.
+    /// Starts a controlled shutdown: asks to be fenced, so that leadership moves away.
     pub fn leave(&mut self, now: Millis) {
         self.seat.leaves = true;
         self.seat.hurry(now);
     }
 
-    /// Whether that is so.
+    /// Whether this broker is fenced or unregistered, which completes a controlled shutdown.
     pub fn has_left(&self) -> bool {
         !self.seat.state.is_live(self.settings.broker)
     }
 
-    /// Another broker says something; what is for the controller goes there, and not here.
+    /// Handles a message from another broker. The caller routes messages for the controller separately.
     pub fn hear(&mut self, envelope: Envelope, now: Millis) {
         if !self.seat.is_new(&envelope) {
             return;
@@ -223,7 +224,7 @@ impl Broker {
                     (asked.then)(self, Some(answer.outcomes), now);
                 }
             }
-            // Of a process that is not known, nobody knows which disk it has.
+            // Ignore an unregistered process, because its disk incarnation is unknown.
             _ if !self.seat.state.knows(from, session) => {}
             Message::Follow(follow) => self.take_positions(from, session, follow, now),
             Message::Feed(feed) => self.take_feed(from, feed, now),
@@ -231,12 +232,12 @@ impl Broker {
         }
     }
 
-    /// Says something to another broker in this one's name: so does the controller beside it.
+    /// Queues a message under this broker's identity. The local controller sends through it.
     pub fn tell(&mut self, to: i32, message: Message) {
         self.seat.send(to, message);
     }
 
-    /// What is to be said to others, or to the controller here.
+    /// Takes the outgoing messages, including those for the local controller.
     pub fn messages(&mut self) -> Vec<(i32, Envelope)> {
         self.feed_followers();
         self.follow_leaders();
@@ -254,7 +255,7 @@ impl Broker {
         sealed.collect()
     }
 
-    /// Has the controller decide.
+    /// Sends commands to the controller, and retries until it responds or the request times out.
     pub(super) fn ask(&mut self, commands: Vec<Command>, now: Millis, then: Then) {
         if commands.is_empty() {
             return then(self, Some(Vec::new()), now);
@@ -271,7 +272,7 @@ impl Broker {
         self.seat.asked.insert(number, asked);
     }
 
-    /// Goes on as soon as something is known of the cluster, or when that takes too long.
+    /// Calls `then` once the first metadata has arrived, or after a timeout.
     pub(super) fn when_known(&mut self, now: Millis, then: Early) {
         self.seat.early.push((now + PATIENCE, then));
     }
@@ -285,7 +286,7 @@ impl Broker {
         }
     }
 
-    /// Does what is due, if it is.
+    /// When a heartbeat is due: sends it, proposes ISR changes and retries pending requests.
     pub(super) fn keep_seat(&mut self, now: Millis) {
         if now < self.seat.beat_at {
             return;
@@ -359,7 +360,7 @@ impl Broker {
         }
         if controller >= 0 && controller != self.seat.controller {
             self.seat.controller = controller;
-            // What was asked before is asked again there.
+            // Resend the pending requests to the new controller.
             self.seat.hurry(now);
         }
     }
@@ -382,7 +383,7 @@ impl Broker {
         self.go_on(now);
     }
 
-    /// How far all logs go, if any may have lost its end.
+    /// The ends of all logs, if a power loss may have cost their tails.
     fn ends(&self) -> Option<Vec<End>> {
         if !self.life.is_doubtful || planted!(TornIsUnacknowledged) {
             return None;

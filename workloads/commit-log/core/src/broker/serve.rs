@@ -1,4 +1,4 @@
-//! Which APIs are spoken, and who answers them.
+//! Request dispatch: the table of supported APIs, and ApiVersions.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -11,19 +11,19 @@ use super::Broker;
 use crate::Millis;
 use crate::clients::{Call, ClientId};
 
-/// What a request has at most in all its arrays.
+/// Limit on the array elements in one request.
 const MOST_ELEMENTS: usize = 100_000;
 
 /// Why a request closes its connection.
 #[derive(Debug, thiserror::Error)]
 pub enum BadRequest {
-    /// It is none.
-    #[error("a request cannot be read: {0}")]
+    /// The request cannot be decoded.
+    #[error("malformed request: {0}")]
     Malformed(#[from] Malformed),
-    /// It is one of an API or a version that is not spoken.
-    #[error("version {version} of API {api} is not spoken here")]
+    /// The API or its version is not supported.
+    #[error("version {version} of API {api} is not supported")]
     Unknown {
-        /// The API's number.
+        /// The API key.
         api: i16,
         /// The version.
         version: i16,
@@ -33,13 +33,13 @@ pub enum BadRequest {
     Acks0Failed(ErrorCode),
 }
 
-/// An API that a broker answers.
+/// The handler of one API.
 pub trait Serve: Request {
-    /// Answers at once, or keeps the call and answers later.
+    /// Returns the response, or `None` if the handler responds later.
     fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<Self::Answer>;
 }
 
-/// What is asked for, each thing once: a name is short, and what is told of it may be long, or cost a read.
+/// Removes duplicate entries. A short name can cause a large response or a read.
 pub fn once<T, K: Ord>(mut asked: Vec<T>, name: impl Fn(&T) -> K) -> Vec<T> {
     let mut seen = BTreeSet::new();
     asked.retain(|one| seen.insert(name(one)));
@@ -104,7 +104,7 @@ fn serve<R: Serve>(
     Ok(())
 }
 
-/// Answers a request, or keeps it to be answered later.
+/// Decodes a request and dispatches it to its handler.
 pub fn request(
     broker: &mut Broker,
     client: ClientId,
@@ -145,7 +145,7 @@ impl Serve for ApiVersionsRequest {
 fn spoken(error: ErrorCode) -> ApiVersionsAnswer {
     let apis = SERVED.iter().map(|served| ApiVersion {
         key: served.api,
-        // Older ones are refused. But if they were not told of, librdkafka would not compress (KAFKA-18659).
+        // Produce versions below 3 are rejected, but must be advertised or librdkafka does not compress (KAFKA-18659).
         oldest: match served.api {
             ProduceRequest::KEY => 0,
             _ => *served.versions.start(),

@@ -1,3 +1,5 @@
+//! The broker test harness, and tests of the basic produce, fetch and topic paths.
+
 mod admin;
 mod adrift;
 mod configs;
@@ -19,7 +21,7 @@ use quorate_store::{FileSystem, MemFs};
 use super::*;
 use crate::{Alone, Offset, TopicSettings};
 
-/// A broker that is the only one, with a clock and a disk of its own, and what it has answered.
+/// A standalone broker with a fake clock, an in-memory disk and its unread responses.
 pub(super) struct Lab {
     disk: MemFs,
     pub(super) broker: Broker,
@@ -33,7 +35,7 @@ impl Lab {
         Self::open(&MemFs::default(), 0)
     }
 
-    /// The broker comes back with its disk.
+    /// Restarts the broker on the same disk.
     fn again(&self) -> Self {
         Self::open(&self.disk, self.now)
     }
@@ -68,10 +70,10 @@ impl Lab {
         Self::with(disk, disk, Self::settings(), now)
     }
 
-    /// What is agreed on is on a disk of its own, as that of a group would be.
+    /// Stores the metadata on a separate disk, as a raft group would.
     pub(super) fn with(disk: &MemFs, agreed: &MemFs, settings: Settings, now: Millis) -> Self {
         let settings = Settings {
-            // Each process draws others.
+            // Each process needs different random ids.
             seed: disk.counters().written,
             ..settings
         };
@@ -109,7 +111,7 @@ impl Lab {
         self.decide();
     }
 
-    /// The next answer that a client has.
+    /// The next response for a client.
     fn answer<R: Request>(&mut self, client: ClientId, version: i16) -> Option<R::Answer> {
         self.decide();
         for (client, frame) in self.broker.answers() {
@@ -142,7 +144,7 @@ impl Lab {
         assert_eq!(
             answer.topics[0].partitions.len(),
             2,
-            "made because it was asked for"
+            "the topic is auto-created"
         );
         (lab, client)
     }
@@ -337,7 +339,7 @@ fn what_comes_to_a_broker_that_was_closed_takes_nothing() {
     };
     lab.send(client, 9, &request);
     lab.wait(1000);
-    assert_eq!(lab.broker.size(), (2, 0), "it hears of a new state");
+    assert_eq!(lab.broker.size(), (2, 0), "it receives new metadata");
     let mut lab = lab.again();
     let client = lab.broker.connect();
     let read = lab.fetch(client, 0).records.unwrap();
@@ -475,7 +477,7 @@ fn a_disk_of_another_broker_is_refused() {
         refused
             .unwrap_err()
             .to_string()
-            .contains("that of broker 7 of cluster c")
+            .contains("belongs to broker 7 of cluster c")
     );
     assert_eq!(lab.again().broker.incarnation(), lab.broker.incarnation());
 }

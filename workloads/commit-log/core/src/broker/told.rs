@@ -1,4 +1,4 @@
-//! ListGroups and DescribeGroups. Who wants to know of all groups asks every broker.
+//! ListGroups and DescribeGroups. Each broker reports only the groups that it coordinates.
 
 use quorate_kafka::apis::*;
 use quorate_kafka::{CONSUMERS, ErrorCode};
@@ -9,7 +9,7 @@ use crate::Millis;
 use crate::clients::Call;
 use crate::groups::{EMPTY, Group};
 
-/// The only protocol of groups that is spoken.
+/// The only supported group type.
 const CLASSIC: &str = "classic";
 
 impl Serve for ListGroupsRequest {
@@ -52,7 +52,7 @@ impl Serve for DescribeGroupsRequest {
 }
 
 impl Broker {
-    /// The groups that are served here, by name; those without members have left only offsets.
+    /// The groups that this broker coordinates. `None` is a group with only committed offsets.
     pub(super) fn known_groups(&self) -> Vec<(&str, Option<&Group>)> {
         let left = self
             .offsets
@@ -64,7 +64,7 @@ impl Broker {
         groups.chain(left).collect()
     }
 
-    /// Whether there may be groups of which this broker knows nothing yet.
+    /// Whether an offsets partition led by this broker is not loaded yet.
     fn is_loading(&self) -> bool {
         let is_led = |index| {
             let id = self.id(offsets::TOPIC, index).ok();

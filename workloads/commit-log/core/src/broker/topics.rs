@@ -1,4 +1,4 @@
-//! CreateTopics and DeleteTopics: any broker takes them, and the controller decides.
+//! CreateTopics and DeleteTopics, which any broker forwards to the controller, and the periodic retention check.
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
@@ -14,23 +14,23 @@ const LONGEST_NAME: usize = 249;
 /// Each roll syncs several files on the event loop, which must keep sending heartbeats.
 const MAX_ROLLS_PER_TICK: usize = 16;
 
-/// A topic to be. What is not said is as this broker thinks right.
+/// A topic to create. Unset fields use the broker's defaults.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
-    /// Its name.
+    /// The name.
     pub name: String,
-    /// How many partitions.
+    /// The partition count.
     pub partitions: Option<i32>,
-    /// How many brokers keep each.
+    /// The replication factor.
     pub replicas: Option<i32>,
-    /// Its own settings.
+    /// The topic configs.
     pub settings: Vec<NewSetting>,
-    /// Whether only to say if it could be made.
+    /// Validate without applying.
     pub only_validates: bool,
 }
 
 impl Wanted {
-    /// A topic of which only the name is said.
+    /// A topic with all defaults.
     pub fn of(name: String) -> Self {
         Self {
             name,
@@ -40,7 +40,7 @@ impl Wanted {
 }
 
 impl Broker {
-    /// What the controller is asked for a topic to be made.
+    /// The command that creates a topic.
     pub(super) fn creation(&mut self, wanted: Wanted) -> Command {
         let own = &self.settings;
         let settings = own.topic.with(&wanted.settings);
@@ -58,7 +58,7 @@ impl Broker {
         })
     }
 
-    /// Removes what is old.
+    /// Applies retention to all local partitions.
     pub(super) fn retain(&mut self, now: Millis) {
         for topic in self.seat.state.topics.values() {
             let Ok(settings) = self.settings.topic.with(&topic.settings) else {
@@ -79,7 +79,7 @@ impl Broker {
         rolled.take(MAX_ROLLS_PER_TICK).for_each(drop);
     }
 
-    /// What can be said of a topic to be without asking anybody.
+    /// The checks of a new topic that need no controller.
     fn judge_wanted(&self, topic: &NewTopic) -> Result<(), (ErrorCode, String)> {
         if !is_name(&topic.name) {
             let why =
@@ -87,7 +87,7 @@ impl Broker {
             return Err((ErrorCode::INVALID_TOPIC, why.into()));
         }
         if !topic.assignments.is_empty() {
-            let why = "who keeps what is this cluster's to say";
+            let why = "manual replica assignment is not supported";
             return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, why.into()));
         }
         check_lengths(&topic.settings)?;
@@ -131,7 +131,7 @@ impl Broker {
             message: outcome.message,
             partitions: made.map_or(-1, |made| made.partitions.len() as i32),
             replicas: replicas.map_or(-1, |keepers| keepers.replicas.len() as i16),
-            // Java's client fails without them.
+            // The Java client fails without the configs.
             settings: Some(self.created_settings(&topic.name)),
         }
     }
@@ -222,7 +222,7 @@ pub fn check_lengths(settings: &[NewSetting]) -> Result<(), (ErrorCode, String)>
     Err((ErrorCode::INVALID_CONFIG, why))
 }
 
-/// What the controller was not asked for, and why.
+/// The outcome of a command that was rejected before it reached the controller.
 pub fn refusal(error: ErrorCode, message: Option<String>) -> Outcome {
     Outcome {
         error,
@@ -231,12 +231,12 @@ pub fn refusal(error: ErrorCode, message: Option<String>) -> Outcome {
     }
 }
 
-/// The controller did not answer.
+/// The outcome of a controller request that timed out.
 pub fn too_late() -> Outcome {
     refusal(ErrorCode::REQUEST_TIMED_OUT, None)
 }
 
-/// Whether a topic may have this name.
+/// Whether a topic name is valid.
 pub fn is_name(name: &str) -> bool {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     (1..=LONGEST_NAME).contains(&name.len())

@@ -1,20 +1,20 @@
-//! Partitions that a consumer group wants to read, and that nobody in it has: their records wait, and every member thinks that all is
-//! well. So it is when members come and go all the time, or want to read different topics.
+//! Detects partitions that a group subscribes to but assigns to no member. Their lag grows while every member looks healthy. It
+//! happens when a group rebalances constantly or its members have different subscriptions.
 
 use std::collections::BTreeMap;
 
 use super::Broker;
 use crate::Millis;
 
-/// To share the work anew takes seconds.
+/// How long a partition may be unassigned before it is reported. A normal rebalance takes seconds.
 const PATIENCE: Millis = 60_000;
 
-/// Since when it is known of partitions of topics, by group.
+/// Since when each partition is unassigned, by group, topic and index.
 pub type Unread = BTreeMap<(String, String, i32), Millis>;
 
 impl Broker {
-    /// How many partitions were without a reader for too long, in the groups that are served here; and of the first one the group, the
-    /// topic and the number.
+    /// The number of partitions unassigned for too long in this coordinator's groups, and the group, topic and index of the
+    /// first.
     pub fn unread(&self, now: Millis) -> (usize, Option<(&str, &str, i32)>) {
         let long = self
             .unread
@@ -26,7 +26,7 @@ impl Broker {
         (long.count() + usize::from(first.is_some()), first)
     }
 
-    /// Looks who reads what.
+    /// Compares each group's subscriptions with its assignments.
     pub(super) fn look_for_unread(&mut self, now: Millis) {
         let mut unread = Unread::new();
         for (name, group) in &self.groups {

@@ -1,4 +1,4 @@
-//! DescribeCluster and DescribeLogDirs: who is there, and how much this broker keeps.
+//! DescribeCluster and DescribeLogDirs.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Serve for DescribeClusterRequest {
         Some(DescribeClusterAnswer {
             endpoint: self.endpoint,
             cluster: broker.settings.cluster.clone(),
-            // Any broker takes changes, and hands them on.
+            // Any broker accepts admin requests and forwards them to the controller.
             controller: broker.settings.broker,
             brokers: brokers.collect(),
             ..DescribeClusterAnswer::default()

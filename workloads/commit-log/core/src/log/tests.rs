@@ -1,3 +1,5 @@
+//! Tests of log reads, recovery, retention and truncation.
+
 use std::path::Path;
 use std::sync::Arc;
 

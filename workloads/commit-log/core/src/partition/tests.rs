@@ -1,3 +1,5 @@
+//! Tests of the high watermark and ISR changes of one partition.
+
 use std::path::Path;
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What the operator changes beside the group itself: how many brokers there shall be.
+//! The `/admin/size` route, by which the operator sets the target broker count.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,15 +15,15 @@ use quorate_wire::Role;
 use quorate_wire::commit_log::Resize;
 use tokio::sync::mpsc;
 
-/// No such body comes near this.
+/// The body size limit, far above any valid request.
 const MAX_BODY_BYTES: usize = 4096;
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Where what is wanted goes.
+/// The state of the resize route.
 pub struct Sizes {
-    /// Whether this member's controller decides.
+    /// Tells whether this member hosts the active controller.
     pub group: GroupHandle,
-    /// To the controller.
+    /// The local controller's inbox.
     pub controller: mpsc::Sender<Envelope>,
 }
 
@@ -37,17 +37,17 @@ impl Sizes {
     }
 }
 
-/// Answers at once: how far it is stands in `/status`.
+/// Responds at once. `/status` reports the progress of the reassignment.
 async fn resize(
     State(sizes): State<Arc<Sizes>>,
     request: Request,
 ) -> Result<Json<Resize>, Refusal> {
-    let limit_name = "the size of such a body";
+    let limit_name = "the body size limit of this route";
     let wanted: Resize = body::json(request, PATIENCE, MAX_BODY_BYTES, limit_name).await?;
     let (Ok(generation), Ok(brokers @ 1..)) =
         (wanted.generation.try_into(), wanted.brokers.try_into())
     else {
-        return Err(bad_request("brokers", "There must be one."));
+        return Err(bad_request("brokers", "It must be at least 1."));
     };
     let status = sizes.group.status();
     if status.is_none_or(|status| status.role != Role::Leader) {
@@ -66,6 +66,6 @@ async fn resize(
         ..Envelope::default()
     };
     let sent = sizes.controller.try_send(envelope);
-    sent.map_err(|_| busy("the controller has too much to do"))?;
+    sent.map_err(|_| busy("the controller's queue is full"))?;
     Ok(Json(wanted))
 }

@@ -1,4 +1,4 @@
-//! The controller beside the group: what brokers ask for goes to the group, and what comes of it back to them.
+//! The controller's driver: proposes its commands to the metadata group and passes its messages to the data thread.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use quorate_group_core::{Outcome, Reply, Request, Write};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-/// From the data thread, and to it.
+/// The channels from and to the data thread.
 type Ends = (mpsc::Receiver<Envelope>, mpsc::Sender<(i32, Message)>);
 
 /// Runs the controller until the data thread ends.
@@ -32,7 +32,7 @@ pub async fn run(
         }
         for effect in effects.drain(..) {
             match effect {
-                // A full queue is a slow data thread: whoever waits asks again.
+                // If the queue is full, drop the message: brokers retry.
                 Effect::Send { to, message } => drop(say.try_send((to, message))),
                 Effect::Propose {
                     ticket,
@@ -60,7 +60,7 @@ pub async fn run(
     }
 }
 
-/// The state as this member has applied it.
+/// The metadata that this member has applied.
 fn applied(group: &GroupHandle) -> Option<Arc<State>> {
     let view = group.view().ok()??;
     match read_state(&*view, group.id()) {
@@ -72,7 +72,7 @@ fn applied(group: &GroupHandle) -> Option<Arc<State>> {
     }
 }
 
-/// The broker beside the group's leader: the number at the end of its name.
+/// The id of the broker that hosts the raft leader, parsed from the end of its name.
 fn leader(group: &GroupHandle) -> Option<i32> {
     let status = group.status()?;
     let leader = status.leader?;
@@ -94,7 +94,7 @@ async fn propose(group: GroupHandle, ticket: u64, level: u32, commands: Bytes) -
         } => Some(answer),
         _ => None,
     };
-    // The state first: it is there already.
+    // Deliver the new metadata before the response.
     let state = applied(&group).map(Input::State);
     let proposed = Input::Proposed { ticket, answer };
     state.into_iter().chain([proposed]).collect()

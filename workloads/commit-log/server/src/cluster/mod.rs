@@ -1,4 +1,4 @@
-//! A broker as one of many: the group that agrees on who keeps and leads what, the controller beside it, and the lines to the others.
+//! Multi-broker mode: starts the metadata group and the controller, and configures the connections to other brokers.
 
 mod admin;
 mod controller;
@@ -24,46 +24,46 @@ use crate::settings::MemberSettings;
 
 pub use admin::Sizes;
 
-/// The only group.
+/// The id of the metadata group, the only raft group.
 pub const GROUP: GroupId = 1;
-/// What the group keeps is here, beside the logs.
+/// The group's directory, inside the data directory.
 const FOLDER: &str = "group";
-/// The state is small, and the memory is for the logs.
+/// The metadata is small, so leave the memory to the logs.
 const FEW_KILOBYTES: RocksOptions = RocksOptions {
     block_cache_bytes: 1 << 20,
     write_buffer_bytes: 1 << 20,
     max_open_files: 32,
 };
-/// A broker that is silent for so long leads nothing any more.
+/// `broker.session.timeout.ms`: a broker is fenced after this long without a heartbeat.
 const SILENCE: Duration = Duration::from_millis(2500);
-/// Messages for the controller, or from it, that wait.
+/// Capacity of the queues to and from the controller.
 const QUEUE: usize = 1024;
 
-/// What the data thread needs to speak with the others.
+/// What the data thread needs to reach the other brokers.
 pub struct Place {
-    /// Where they are.
+    /// How to connect to them.
     pub roads: Roads,
-    /// The name of a broker without its number.
+    /// The broker name without its ordinal.
     pub prefix: String,
-    /// Their messages come here.
+    /// The listener for their connections.
     pub listener: TcpListener,
-    /// To the controller here.
+    /// The local controller's inbox.
     pub controller: mpsc::Sender<Envelope>,
-    /// What that has to say, and to whom.
+    /// The local controller's outgoing messages, with their destinations.
     pub says: mpsc::Receiver<(i32, Message)>,
 }
 
-/// The group of this process, while it runs.
+/// This process's running member of the metadata group.
 pub struct Government {
     pub handle: Handle,
     pub running: Running,
-    /// To the controller here.
+    /// The local controller's inbox.
     pub controller: mpsc::Sender<Envelope>,
-    /// Locked as long as the group lives.
+    /// Holds the directory lock while the group runs.
     _data: data::Data,
 }
 
-/// Starts what runs beside the data thread, and answers what that needs.
+/// Starts the metadata group and the controller.
 pub async fn start(
     settings: &MemberSettings,
     peers: TcpListener,
@@ -90,7 +90,7 @@ pub async fn start(
     tokio::spawn(controller::run(own, SILENCE, group, status, (heard, say)));
     let (host, _) = split(&settings.peer_address)?;
     let domain = host.strip_prefix(settings.name.as_str()).unwrap_or("");
-    let (prefix, _) = settings.place().context("name: it has no number")?;
+    let (prefix, _) = settings.place().context("name: it does not end with a broker id")?;
     let place = Place {
         roads: Roads {
             dialler: Dialler {
@@ -117,11 +117,11 @@ pub async fn start(
     Ok((place, government))
 }
 
-/// Blocks.
+/// Opens the group's store. Blocks.
 fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
     let folder = settings.data_dir.join(FOLDER);
     std::fs::create_dir_all(&folder)
-        .with_context(|| format!("data-dir: {} cannot be made", folder.display()))?;
+        .with_context(|| format!("data-dir: cannot create {}", folder.display()))?;
     let (cluster, name) = (&settings.cluster, &settings.name);
     data::open(
         &folder,

@@ -1,4 +1,4 @@
-//! Compaction, beside the data thread.
+//! The log cleaner task: runs compaction jobs on blocking threads.
 
 use std::cell::RefCell;
 use std::io;
@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::now;
 use super::shard::Shard;
 
-/// How often it is looked whether there is something to do.
+/// How often to look for a partition to compact.
 const EVERY: Duration = Duration::from_secs(5);
 
-/// Goes over one partition after the other, a few segments at a time.
+/// Compacts one partition at a time, one group of segments per step.
 pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
     loop {
         sleep(EVERY).await;
@@ -31,7 +31,7 @@ pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
                 });
                 let (clean, became) = done.await?;
                 if let Err(error) = &became {
-                    tracing::warn!(%error, "a partition could not be compacted");
+                    tracing::warn!(%error, "log compaction failed");
                 }
                 next = shard.borrow_mut().cleaned(id, clean, became);
             }

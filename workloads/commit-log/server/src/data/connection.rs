@@ -1,4 +1,4 @@
-//! One connection: requests come in and answers go out, side by side.
+//! A client connection: reads requests and writes responses concurrently.
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind};
@@ -14,21 +14,21 @@ use tokio_util::sync::CancellationToken;
 use super::now;
 use super::shard::{Outbox, Shard};
 
-/// A client that takes nothing of its answers for this long is gone.
+/// A client that reads nothing for this long is disconnected.
 const STALL: Duration = Duration::from_secs(60);
-/// A client that is owed so many answers is not listened to until it has one.
+/// Limit on pipelined requests per connection. Reading pauses at the limit.
 const MOST_OWED: usize = 64;
-/// Nor is one that has not taken so many bytes of its answers.
+/// Reading also pauses while this many response bytes are unsent.
 const MOST_UNSENT: usize = 64 << 10;
-/// So often a large request looks whether there is room for more of it.
+/// How often a large request checks for free memory budget.
 const CROWDED: Duration = Duration::from_millis(20);
-/// Every frame begins with its length.
+/// The size of a frame's length prefix.
 const LENGTH: usize = 4;
-/// An idle connection holds so much.
+/// The read buffer size of an idle connection.
 const IDLE: usize = 1 << 10;
-/// What is read at least of a request that is larger.
+/// The minimum buffer growth for a large request.
 const PIECE: usize = 64 << 10;
-/// Smaller pieces are sent together.
+/// Chunks up to this size are coalesced into one write.
 const SMALL: usize = 16 << 10;
 
 /// Serves a client until either side ends the connection.
@@ -45,7 +45,7 @@ pub async fn serve(
             ended = receive(shard, reader, client, max_request_bytes) => return ended,
             () = stop.cancelled() => {}
         }
-        // What came before the end is answered.
+        // Finish the requests that are already in flight.
         while shard.borrow().broker.owed(client.0) > 0 || client.1.unsent() > 0 {
             client.1.emptied.notified().await;
         }
@@ -56,11 +56,11 @@ pub async fn serve(
         ended = send(writer, client.1) => ended,
         () = client.1.dismissed.notified() => {
             shard.borrow().metrics.dismissed.inc();
-            let why = "it stood still, and held memory that others needed";
+            let why = "the connection stalled while it held memory that other clients need";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
         () = client.1.stranded.notified() => {
-            let why = "it waited in vain while no controller was heard: another broker may lead by now";
+            let why = "the request stalled while no controller was reachable; another broker may be the leader now";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
     }
@@ -99,14 +99,14 @@ async fn receive(
             }
             Err(missing) => missing,
         };
-        // The buffer of a large request would stay as long as its connection.
+        // Release the buffer of a large request, or the connection would keep it.
         if std::mem::take(&mut has_grown) {
             input = BytesMut::from(&input[..]);
         }
         while input.len() >= IDLE && shard.borrow().room.left() == 0 {
             tokio::time::sleep(CROWDED).await;
         }
-        // Memory comes with what was really sent, and not with what was announced.
+        // Allocate by the bytes received, not by the declared length.
         input.reserve(missing.min(input.len().max(PIECE)).max(IDLE));
         match reader.read_buf(&mut input).await? {
             0 => return Ok(()),
@@ -115,7 +115,7 @@ async fn receive(
     }
 }
 
-/// The first frame, without its length; or how many bytes of it are missing.
+/// Takes the first frame without its length prefix, or returns how many bytes are missing.
 fn take_frame(input: &mut BytesMut, most: usize) -> io::Result<Result<Bytes, usize>> {
     let Some(mut length) = input.get(..LENGTH) else {
         return Ok(Err(0));

@@ -1,4 +1,4 @@
-//! The way from other threads to the broker: an errand is run on the data thread, between the requests of clients.
+//! Access to the broker from other threads: jobs run on the data thread, between client requests.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -8,32 +8,32 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::shard::Shard;
 
-/// So many errands wait to be run; whoever comes then waits too.
+/// Capacity of the job queue. Callers wait when it is full.
 const QUEUE: usize = 64;
 
 type Errand = Box<dyn FnOnce(&mut Broker) + Send>;
 
-/// See the module.
+/// Submits jobs to the data thread.
 #[derive(Clone)]
 pub struct Door(mpsc::Sender<Errand>);
 
-/// Where errands come in.
+/// The receiving end of the job queue.
 pub struct Errands(mpsc::Receiver<Errand>);
 
-/// A door, and its other side.
+/// Creates the job queue.
 pub fn open() -> (Door, Errands) {
     let (sender, receiver) = mpsc::channel(QUEUE);
     (Door(sender), Errands(receiver))
 }
 
 impl Door {
-    /// Runs an errand, and answers what it came to; nothing, if the thread has ended.
+    /// Runs a job and returns its result; `None` if the data thread has stopped.
     pub async fn run<T: Send + 'static>(
         &self,
         errand: impl FnOnce(&mut Broker) -> T + Send + 'static,
     ) -> Option<T> {
         let (sender, receiver) = oneshot::channel();
-        // Whoever asked may be gone.
+        // The caller may have gone away.
         let errand: Errand = Box::new(move |broker| drop(sender.send(errand(broker))));
         self.0.send(errand).await.ok()?;
         receiver.await.ok()
@@ -41,7 +41,7 @@ impl Door {
 }
 
 impl Errands {
-    /// Runs them until no door leads here any more.
+    /// Runs jobs until every handle is dropped.
     pub async fn run(mut self, shard: Rc<RefCell<Shard>>) {
         while let Some(errand) = self.0.recv().await {
             errand(&mut shard.borrow_mut().broker);

@@ -1,4 +1,4 @@
-//! Waiting for the disk, beside the data thread.
+//! The flush task: runs fsyncs on blocking threads, as a group commit.
 
 use std::cell::RefCell;
 use std::io;
@@ -9,10 +9,10 @@ use tokio::task::spawn_blocking;
 
 use super::shard::{Flushed, Shard};
 
-/// So many files are flushed side by side: the file system writes one journal for all of them.
+/// Parallel fsyncs. The file system commits them in one journal write.
 const SIDE_BY_SIDE: usize = 8;
 
-/// Flushes round after round, as long as there is something. What comes during a round is in the next one.
+/// Runs flush rounds while there are new records. Records appended during a round go into the next one.
 pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
     let appended = Rc::clone(&shard.borrow().appended);
     loop {

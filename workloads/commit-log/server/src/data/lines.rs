@@ -1,4 +1,4 @@
-//! The tasks of the data thread that speak with other brokers.
+//! The data thread's tasks for inter-broker connections.
 
 use std::cell::RefCell;
 use std::io;
@@ -17,14 +17,14 @@ use super::others::{Lines, Others};
 use super::shard::Shard;
 use crate::cluster::Place;
 
-/// No message is longer: what followers get at a time, and the largest batch.
+/// The message size limit. It covers a replica fetch response and the largest batch.
 const MOST_BYTES: usize = 256 << 20;
-/// So many brokers may be connected, those included that are gone and did not say so.
+/// Limit on incoming broker connections, including dead ones that are not closed yet.
 const MOST_CONNECTIONS: usize = 512;
-/// After an accept that failed the next try waits.
+/// The delay after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Opens the lines to the others, in the name of the broker `own`.
+/// Starts the inter-broker connections of this broker.
 pub fn connect(shard: &Rc<RefCell<Shard>>, place: Place, own: i32, tls: Option<Arc<Tls>>) {
     let Place {
         roads,
@@ -33,7 +33,7 @@ pub fn connect(shard: &Rc<RefCell<Shard>>, place: Place, own: i32, tls: Option<A
         controller,
         mut says,
     } = place;
-    // What was lost is said again soon.
+    // Lost messages need no handling, because the protocol resends.
     let (lost, _) = mpsc::unbounded_channel();
     let cluster = Arc::clone(&roads.cluster);
     shard.borrow_mut().others = Some(Others::Many(Lines {
@@ -62,19 +62,19 @@ async fn accept(
         match listener.accept().await {
             Ok((stream, from)) => {
                 let Ok(permit) = Arc::clone(&open).try_acquire_owned() else {
-                    tracing::warn!(%from, "there are more connections than brokers");
+                    tracing::warn!(%from, "refused a broker connection: too many are open");
                     continue;
                 };
                 let heard = hear(Rc::clone(&shard), stream, Arc::clone(&cluster), tls.clone());
                 spawn_local(async move {
                     if let Err(error) = heard.await {
-                        tracing::debug!(%error, "a connection of a broker ended");
+                        tracing::debug!(%error, "a broker connection closed");
                     }
                     drop(permit);
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept connections of brokers");
+                tracing::warn!(%error, "cannot accept broker connections");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

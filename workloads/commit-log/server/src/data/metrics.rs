@@ -1,36 +1,36 @@
-//! What a member counts.
+//! The broker's Prometheus metrics.
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
 use quorate_commit_log_core::{Millis, Produced};
 
 use super::Report;
 
-/// What the data thread counts as it goes, and what it publishes now and then.
+/// The data thread's counters, and the gauges that it publishes periodically.
 #[derive(Clone)]
 pub struct Metrics {
-    /// Requests of clients.
+    /// Client requests.
     pub requests: IntCounter,
-    /// Requests to append records.
+    /// Completed produce requests.
     pub produced: IntCounter,
-    /// Those of them that were not served though nothing was wrong with them.
+    /// Produce requests that failed through no fault of the client.
     pub unserved: IntCounter,
-    /// How long their answers took.
+    /// Produce latency.
     pub produce_seconds: Histogram,
-    /// Requests that nobody understood.
+    /// Malformed or unsupported requests.
     pub malformed: IntCounter,
     /// Failed produce requests with `acks=0`.
     pub acks0_failures: IntCounter,
     /// Connections beyond the limit.
     pub refused: IntCounter,
-    /// Connections that stood still and held what others needed.
+    /// Stalled connections that were closed to free memory.
     pub dismissed: IntCounter,
-    /// What all connections hold.
+    /// The bytes buffered by all connections.
     pub held_bytes: IntGauge,
-    /// How long a round of flushes took.
+    /// The duration of a flush round.
     pub flush_seconds: Histogram,
-    /// What was verified without being asked for.
+    /// The bytes verified by scrubbing.
     pub verified_bytes: IntCounter,
-    /// How often something was damaged there.
+    /// Corruptions found by scrubbing.
     pub damaged: IntCounter,
     partitions: IntGauge,
     offline: IntGauge,
@@ -59,23 +59,23 @@ impl Metrics {
             Ok::<_, prometheus::Error>(histogram)
         };
         Ok(Self {
-            requests: counter("quorate_commit_log_requests_total", "Requests")?,
+            requests: counter("quorate_commit_log_requests_total", "Kafka requests received")?,
             produced: counter(
                 "quorate_commit_log_produced_total",
-                "Requests to append records that were answered",
+                "Completed produce requests",
             )?,
             unserved: counter(
                 "quorate_commit_log_unserved_total",
-                "Those of them that were not served though nothing was wrong with them",
+                "Produce requests that failed with a server error or timed out",
             )?,
             produce_seconds: histogram(
                 "quorate_commit_log_produce_seconds",
-                "From a request to append records to its answer",
+                "Produce latency, from request to response",
                 0.001,
             )?,
             malformed: counter(
                 "quorate_commit_log_malformed_requests_total",
-                "Requests that nobody understood, which ended their connections",
+                "Malformed or unsupported requests; each closes its connection",
             )?,
             acks0_failures: counter(
                 "quorate_commit_log_acks0_failures_total",
@@ -83,47 +83,47 @@ impl Metrics {
             )?,
             refused: counter(
                 "quorate_commit_log_refused_connections_total",
-                "Connections beyond maxClients",
+                "Connections refused because maxClients was reached",
             )?,
             dismissed: counter(
                 "quorate_commit_log_dismissed_connections_total",
-                "Connections that were ended since they stood still and held memory that others needed",
+                "Stalled connections closed to free buffer memory",
             )?,
             held_bytes: gauge(
                 "quorate_commit_log_held_bytes",
-                "Requests that are not whole yet, and answers that clients have not taken yet",
+                "Bytes buffered for incomplete requests and unsent responses",
             )?,
             flush_seconds: histogram(
                 "quorate_commit_log_flush_seconds",
-                "How long the disks took for all that had come meanwhile",
+                "Duration of one fsync round over all partitions with new records",
                 0.000_05,
             )?,
             verified_bytes: counter(
                 "quorate_commit_log_verified_bytes_total",
-                "Bytes of logs whose checksums were verified though nobody had asked for them",
+                "Log bytes whose checksums were verified by scrubbing",
             )?,
             damaged: counter(
                 "quorate_commit_log_damaged_total",
-                "Times that damage was found by that",
+                "Corruptions found by scrubbing",
             )?,
-            partitions: gauge("quorate_commit_log_partitions", "Partitions of this broker")?,
+            partitions: gauge("quorate_commit_log_partitions", "Partition replicas on this broker")?,
             offline: gauge(
                 "quorate_commit_log_offline_partitions",
-                "Partitions that are out of use",
+                "Local partitions that are offline: corrupt, failed or without a leader",
             )?,
             lagging: gauge(
                 "quorate_commit_log_lagging_partitions",
-                "Partitions that lack records which their leaders have",
+                "Under-replicated partitions in which this broker is a follower outside the ISR",
             )?,
             unread: gauge(
                 "quorate_commit_log_unread_partitions",
-                "Partitions that a consumer group wants to read, and nobody in it has for a minute",
+                "Partitions that a consumer group subscribes to but has not assigned for a minute",
             )?,
             clients: gauge("quorate_commit_log_clients", "Connected clients")?,
         })
     }
 
-    /// Counts requests that are answered now.
+    /// Records completed produce requests.
     pub fn answered(&self, produced: &[Produced], now: Millis) {
         for one in produced {
             self.produced.inc();
@@ -133,7 +133,7 @@ impl Metrics {
         }
     }
 
-    /// Takes over what was published.
+    /// Sets the gauges from a report.
     pub fn publish(&self, report: &Report) {
         self.partitions.set(report.partitions as i64);
         self.offline.set(report.faults.len() as i64);

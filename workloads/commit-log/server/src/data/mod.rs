@@ -1,4 +1,4 @@
-//! The data thread: one broker, and every connection that speaks to it.
+//! The data thread, which owns the broker and all its connections.
 
 mod clean;
 mod connection;
@@ -40,90 +40,90 @@ use others::Others;
 use room::Room;
 use shard::Shard;
 
-/// How often what there is to tell is published, at least.
+/// The longest time between status reports.
 const REPORT_EVERY: Millis = 250;
-/// A broker that is to end says so again and again, until others lead, or for so long.
+/// The retry interval and the time limit of a controlled shutdown.
 const LEAVE_EVERY: Duration = Duration::from_millis(50);
 const LEAVE_WITHIN: Duration = Duration::from_secs(3);
-/// After an accept that failed (no file descriptors, say) the next try waits.
+/// The delay after a failed accept, for example without free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The other brokers.
+/// Whether the broker is standalone or part of a cluster.
 pub enum Neighbours {
-    /// There are none.
+    /// A single broker with an in-process controller.
     None(Box<Alone>),
-    /// There are some; this one has the number.
+    /// A cluster member, with its broker id.
     Many(Box<Place>, i32),
 }
 
-/// What the thread is told once.
+/// The data thread's settings.
 pub struct Options {
-    /// Connections at a time.
+    /// Limit on client connections.
     pub max_clients: usize,
-    /// The longest request.
+    /// The request size limit.
     pub max_request_bytes: usize,
-    /// What all connections together may hold of requests and answers.
+    /// Limit on the request and response bytes buffered by all connections.
     pub max_held_bytes: usize,
-    /// With certificates clients speak TLS.
+    /// If set, clients connect with TLS.
     pub tls: Option<Arc<Tls>>,
-    /// Touched as long as the thread moves.
+    /// The liveness signal, touched on every tick.
     pub heartbeat: Heartbeat,
-    /// Counts.
+    /// The metrics.
     pub metrics: Metrics,
 }
 
-/// What there is to tell of the thread, now and then.
+/// A periodic status snapshot of the data thread.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// How many topics there are.
+    /// The number of topics.
     pub topics: usize,
-    /// How many partitions.
+    /// The number of local replicas.
     pub partitions: usize,
-    /// How many clients are connected.
+    /// The number of connected clients.
     pub clients: usize,
-    /// Whether the cluster knows this broker.
+    /// Whether this broker is registered.
     pub is_member: bool,
-    /// Whether its disk was used for what the others know nothing of.
+    /// Whether its disk belongs to different cluster metadata.
     pub is_estranged: bool,
-    /// Partitions that could take nothing without this broker, though others keep them, too.
+    /// Partitions that would fall below `min.insync.replicas` without this broker.
     pub needed_by: usize,
-    /// Partitions of which records are missing here.
+    /// Under-replicated partitions in which this broker is outside the ISR.
     pub lags_in: usize,
-    /// Partitions that it is to lead again.
+    /// Partitions that prefer this broker but are led by another.
     pub displaced_in: usize,
-    /// Who keeps something.
+    /// The progress of a scale-down.
     pub size: CommitLogSize,
-    /// Whether another process has taken its number.
+    /// Whether another process has registered with this broker id.
     pub is_replaced: bool,
-    /// Partitions that a group wants to read, and nobody in it does.
+    /// Partitions that a group subscribes to but has not assigned.
     pub unread: usize,
-    /// The first of them, in words.
+    /// A description of the first of them.
     pub first_unread: Option<String>,
-    /// Partitions that are out of use, and why.
+    /// One message per offline or leaderless partition.
     pub faults: Vec<String>,
 }
 
-/// The thread, while it runs.
+/// The running data thread.
 pub struct Running {
     /// The latest report.
     pub reports: watch::Receiver<Report>,
-    /// The way to the broker.
+    /// Runs jobs on the broker.
     pub door: Door,
     thread: JoinHandle<io::Result<()>>,
 }
 
 impl Running {
-    /// Waits for the end.
+    /// Waits for the thread to exit.
     ///
     /// # Errors
-    /// It did not end as it should.
+    /// The thread failed or panicked.
     pub async fn ended(self) -> io::Result<()> {
         let ended = tokio::task::spawn_blocking(move || self.thread.join()).await?;
         ended.unwrap_or_else(|_| Err(io::Error::other("the data thread panicked")))
     }
 }
 
-/// Serves clients from now on, until it is told to stop and those who are connected have their answers.
+/// Starts the data thread. It runs until `stop` is cancelled and the in-flight requests are complete.
 ///
 /// # Errors
 /// The thread cannot be started.
@@ -197,7 +197,7 @@ async fn serve(
         }
     }
     drop(listener);
-    // Clients are served until others lead, and hear who that is.
+    // Controlled shutdown: keep serving until leadership has moved, so that clients learn the new leaders.
     let others_lead = async {
         while !shard.borrow_mut().leave() {
             tokio::time::sleep(LEAVE_EVERY).await;
@@ -207,7 +207,7 @@ async fn serve(
     closing.cancel();
     let gone = shard.borrow().gone();
     gone.notified().await;
-    // All that runs beside this ends with it.
+    // The other tasks of this thread stop when this function returns.
     shard.borrow_mut().close()
 }
 
@@ -218,7 +218,7 @@ async fn connection(
     options: Rc<Options>,
     stop: CancellationToken,
 ) {
-    // Answers are small and a client waits for each.
+    // Responses are small, and clients wait for each.
     let _ = stream.set_nodelay(true);
     let (client, outbox) = shard.borrow_mut().connect(from.ip().to_string());
     if shard.borrow().clients() > options.max_clients {
@@ -230,7 +230,7 @@ async fn connection(
             connection::serve(&shard, conn, client, options.max_request_bytes, &stop).await
         };
         match served.await {
-            // Whoever sent that wants to know why.
+            // Log the reason visibly, because the client gets none.
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 tracing::info!(%from, %error, "a connection was closed");
             }
@@ -241,7 +241,7 @@ async fn connection(
     shard.borrow_mut().disconnect(client);
 }
 
-/// Those who wait are looked after, and what there is to tell is published.
+/// Runs the broker's timers and publishes status reports.
 async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbeat: Heartbeat) {
     let hurried = Rc::clone(&shard.borrow().hurried);
     let mut report_at = 0;
@@ -261,8 +261,8 @@ async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbe
     }
 }
 
-/// Milliseconds since the epoch, by what the machine said when the process began. A clock that is set back later would keep the broker
-/// from its beats, and one that is set ahead would end all sessions and delete records.
+/// Milliseconds since the Unix epoch: the wall clock at startup plus monotonic time. A clock step backwards would stall
+/// heartbeats, and one forwards would expire all sessions and delete records.
 pub fn now() -> Millis {
     static BEGUN: LazyLock<(SystemTime, Instant)> =
         LazyLock::new(|| (SystemTime::now(), Instant::now()));

@@ -1,4 +1,4 @@
-//! Whom the broker speaks with: the controller, and the other brokers.
+//! Routes the broker's messages to the controller and to other brokers.
 
 use std::io;
 
@@ -8,28 +8,28 @@ use quorate_commit_log_core::{Alone, Broker, Millis};
 use quorate_node::bus::Bus;
 use tokio::sync::mpsc;
 
-/// See the module.
+/// The broker's message transport.
 pub enum Others {
-    /// There is no other broker.
+    /// A single broker with an in-process controller.
     None(Box<Alone>),
-    /// There are some.
+    /// A cluster member.
     Many(Lines),
 }
 
-/// The lines to them.
+/// The connections of a cluster member.
 pub struct Lines {
-    /// This broker.
+    /// This broker's id.
     pub own: i32,
-    /// The name of a broker without its number.
+    /// The broker name without its ordinal.
     pub prefix: String,
     /// The connections.
     pub bus: Bus,
-    /// To the controller here.
+    /// The local controller's inbox.
     pub controller: mpsc::Sender<Envelope>,
 }
 
 impl Others {
-    /// Says what the broker has to say.
+    /// Delivers the broker's outgoing messages.
     pub fn converse(&mut self, broker: &mut Broker, now: Millis) {
         match self {
             Self::None(alone) => alone.converse(broker, now),
@@ -37,7 +37,7 @@ impl Others {
         }
     }
 
-    /// Hears what another broker says.
+    /// Handles a message from another broker.
     pub fn hear(&mut self, message: Bytes, broker: &mut Broker, now: Millis) -> io::Result<()> {
         let envelope = Envelope::decode(message).map_err(io::Error::other)?;
         if let Self::Many(lines) = self {
@@ -67,7 +67,7 @@ impl Lines {
 
     fn take(&mut self, envelope: Envelope, broker: &mut Broker, now: Millis) {
         match envelope.message.is_for_controller() {
-            // One that is behind is asked again.
+            // If the controller's queue is full, drop the message: brokers retry.
             true => drop(self.controller.try_send(envelope)),
             false => broker.hear(envelope, now),
         }

@@ -1,17 +1,17 @@
-//! The memory of all connections together: requests that are not whole yet, and answers that are not taken yet.
+//! The memory budget of all connections, for incomplete requests and unsent responses.
 //!
-//! Where little is left, answers get smaller and large requests wait. That alone would let a few clients that stand still keep all others
-//! waiting, so those of them that hold most lose their connections.
+//! When little is left, responses shrink and large requests wait. A few stalled clients could then block all others, so the
+//! stalled connections that hold the most are closed.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
 use quorate_commit_log_core::Millis;
 
-/// Who has held something for so long stands still.
+/// A connection that holds memory this long without progress is stalled.
 const PATIENCE: Millis = 5000;
 
-/// See the module.
+/// The shared limit and the bytes in use.
 pub struct Room {
     most: usize,
     held: Cell<usize>,
@@ -31,7 +31,7 @@ impl Room {
         self.most.saturating_sub(self.held())
     }
 
-    /// Who is to go, so that half of it is free.
+    /// The stalled connections to close, largest first, so that half of the budget is free.
     pub fn in_the_way<'s, T>(
         &self,
         shares: impl Iterator<Item = (&'s Share, T)>,
@@ -55,11 +55,11 @@ impl Room {
     }
 }
 
-/// What a connection holds of it in one direction.
+/// The part of the budget that one connection holds in one direction.
 pub struct Share {
     room: Rc<Room>,
     bytes: Cell<usize>,
-    /// When something went on last.
+    /// When it last made progress.
     since: Cell<Millis>,
 }
 
@@ -84,7 +84,7 @@ impl Share {
         self.room.held.update(|all| all + bytes);
     }
 
-    /// So much has gone on: it does not stand still.
+    /// Releases bytes, which counts as progress.
     pub fn release(&self, bytes: usize, now: Millis) {
         self.since.set(now);
         self.bytes.update(|own| own - bytes);

@@ -1,4 +1,4 @@
-//! Looking for damage, beside the data thread.
+//! The scrub task: verifies logs on a blocking thread.
 
 use std::cell::RefCell;
 use std::io;
@@ -11,10 +11,10 @@ use tokio::time::sleep;
 use super::now;
 use super::shard::Shard;
 
-/// How often it is looked whether something is to be verified.
+/// How often to ask the broker for a scrub step.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// Verifies what the broker says, when it says so.
+/// Runs the scrub steps that the broker schedules.
 pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
     loop {
         sleep(EVERY).await;

@@ -1,4 +1,4 @@
-//! The broker, and who is connected to it.
+//! The data thread's shared state: the broker and its clients' outboxes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -19,23 +19,23 @@ use super::others::Others;
 use super::room::{Room, Share};
 use super::{Metrics, Report, now};
 
-/// Flushes that are over, and what became of them.
+/// Finished flush jobs with their results.
 pub type Flushed = Vec<(PartitionId, Flush, io::Result<()>)>;
 
-/// What waits to be sent to a client.
+/// A connection's response queue and signals.
 pub struct Outbox {
     frames: RefCell<VecDeque<Frame>>,
-    /// What has not been sent.
+    /// The response bytes not sent yet.
     unsent: Share,
-    /// What the client has sent, and the broker has not taken.
+    /// The request bytes received but not handled yet.
     pub untaken: Share,
-    /// It holds what others need.
+    /// Signals that the connection must close to free memory.
     pub dismissed: Notify,
-    /// Another broker may serve it better.
+    /// Signals that the connection must close because the broker is isolated.
     pub stranded: Notify,
-    /// There is something.
+    /// Signals that responses are queued.
     pub filled: Notify,
-    /// What there was is sent.
+    /// Signals that responses were sent.
     pub emptied: Notify,
 }
 
@@ -52,18 +52,18 @@ impl Outbox {
         }
     }
 
-    /// All that there is.
+    /// Takes all queued responses.
     pub fn take(&self) -> VecDeque<Frame> {
         self.frames.take()
     }
 
-    /// What was taken has been sent: so many bytes.
+    /// Records that this many bytes were sent.
     pub fn sent(&self, bytes: usize) {
         self.unsent.release(bytes, now());
         self.emptied.notify_one();
     }
 
-    /// How much is on its way.
+    /// The response bytes not sent yet.
     pub fn unsent(&self) -> usize {
         self.unsent.bytes()
     }
@@ -75,25 +75,25 @@ impl Outbox {
     }
 }
 
-/// All that the data thread owns.
+/// Everything that the data thread owns.
 pub struct Shard {
     pub broker: Broker,
-    /// Whom it speaks with.
+    /// The message transport.
     pub others: Option<Others>,
     pub metrics: Metrics,
     pub room: Rc<Room>,
-    /// Something was appended.
+    /// Wakes the flush task.
     pub appended: Rc<Notify>,
-    /// Somebody waits who wants to be looked after sooner than the others.
+    /// Wakes the tick task before its deadline.
     pub hurried: Rc<Notify>,
-    /// When those who wait are looked after next.
+    /// When the next tick is due.
     next_tick: Millis,
-    /// The version of the cluster's state that was reported.
+    /// The metadata version of the last report.
     reported: i64,
-    /// How many partitions groups left unread then.
+    /// The number of unassigned partitions in the last report.
     unread: usize,
     clients: BTreeMap<ClientId, Rc<Outbox>>,
-    /// Told when the last client is gone.
+    /// Notified when the last client disconnects.
     gone: Rc<Notify>,
 }
 
@@ -135,7 +135,7 @@ impl Shard {
         self.clients.len()
     }
 
-    /// Told when nobody is connected any more; at once, if that is so.
+    /// Notified when no client is connected; at once, if that is already so.
     pub fn gone(&self) -> Rc<Notify> {
         if self.clients.is_empty() {
             self.gone.notify_one();
@@ -151,7 +151,7 @@ impl Shard {
         taken
     }
 
-    /// Another broker says something.
+    /// Handles a message from another broker.
     pub fn hear(&mut self, message: Bytes) -> io::Result<()> {
         let others = self.others.as_mut();
         let heard = others.map_or(Ok(()), |others| {
@@ -161,13 +161,13 @@ impl Shard {
         heard
     }
 
-    /// The controller here says something.
+    /// Sends a message from the local controller.
     pub fn tell(&mut self, to: i32, message: Message) {
         self.broker.tell(to, message);
         self.deliver();
     }
 
-    /// The process is about to end: where there are others, they shall lead. Whether it can.
+    /// Drives the controlled shutdown. Returns whether the process may exit.
     pub fn leave(&mut self) -> bool {
         let is_alone = !matches!(self.others, Some(Others::Many(_)));
         if !is_alone {
@@ -184,18 +184,18 @@ impl Shard {
         flushes
     }
 
-    /// Takes back a round of flushes.
+    /// Applies the results of a flush round.
     pub fn flushed(&mut self, flushed: Flushed) {
         for (id, flush, became) in flushed {
             if let Err(error) = &became {
-                tracing::error!(%error, "the disk failed: a partition is out of use");
+                tracing::error!(%error, "a flush failed; the partition is offline");
             }
             self.broker.end_flush(id, flush, became, now());
         }
         self.deliver();
     }
 
-    /// Takes back a step of a compaction; answers the next one.
+    /// Applies the result of a compaction step. Returns the job if more steps remain.
     pub fn cleaned(
         &mut self,
         id: PartitionId,
@@ -207,17 +207,17 @@ impl Shard {
         next
     }
 
-    /// Takes back what was verified.
+    /// Applies the result of a scrub step.
     pub fn scrubbed(&mut self, id: PartitionId, scrub: &Scrub) {
         self.metrics.verified_bytes.inc_by(scrub.bytes());
         if let Some(error) = self.broker.end_scrub(id, scrub, now()) {
             self.metrics.damaged.inc();
-            tracing::error!(%error, "damage was found: a partition is out of use here until it was fetched from others");
+            tracing::error!(%error, "scrubbing found corruption; the replica is offline until it is replicated again");
         }
         self.deliver();
     }
 
-    /// Does what is due. When it wants to be called next, but for `latest`.
+    /// Runs the broker's timers. Returns the next deadline, at most `latest`.
     pub fn tick(&mut self, latest: Millis) -> Millis {
         self.broker.set_room(self.room.left());
         if let Ok(wall) = SystemTime::now().duration_since(UNIX_EPOCH) {
@@ -233,7 +233,7 @@ impl Shard {
         self.next_tick
     }
 
-    /// Ends the connections that stand still and hold what others need.
+    /// Closes stalled connections when the memory budget is more than half used.
     pub fn make_room(&self) {
         let shares = self.clients.values();
         let shares = shares.flat_map(|one| [(&one.unsent, one), (&one.untaken, one)]);
@@ -243,7 +243,7 @@ impl Shard {
         self.metrics.held_bytes.set(self.room.held() as i64);
     }
 
-    /// Whether brokers have come or gone, or keep something else: who restarts them one by one must not hear of it late.
+    /// Whether the metadata changed since the last report. A rolling restart must not act on a stale one.
     pub fn has_news(&self) -> bool {
         self.broker.version() != self.reported
     }
@@ -252,7 +252,7 @@ impl Shard {
         self.reported = self.broker.version();
         let (unread, first_unread) = self.unread();
         let faults = self.broker.faults().map(|(topic, index, error)| {
-            format!("partition {index} of {topic} is out of use: {error}")
+            format!("partition {index} of {topic} is offline: {error}")
         });
         let leaderless = self.broker.leaderless().into_iter().map(|(topic, index)| {
             format!(
@@ -286,7 +286,7 @@ impl Shard {
         report
     }
 
-    /// How many partitions groups leave unread, and one of them in words. Who reads the log learns of it, too.
+    /// The number of unassigned partitions and a description of the first. Logs a warning when the number becomes nonzero.
     fn unread(&mut self) -> (usize, Option<String>) {
         let (unread, first) = self.broker.unread(now());
         if let Some((group, topic, partition)) = first.filter(|_| self.unread == 0) {
@@ -294,13 +294,13 @@ impl Shard {
                 group,
                 topic,
                 partition,
-                "a group wants to read a partition, and nobody in it does"
+                "a subscribed partition is assigned to no member of its group"
             );
         }
         self.unread = unread;
         let first = first.map(|(group, topic, partition)| {
             format!(
-                "nobody in group {group} reads partition {partition} of {topic}, though it wants to"
+                "group {group} subscribes to partition {partition} of {topic} but assigns it to no member"
             )
         });
         (unread, first)

@@ -1,4 +1,4 @@
-//! The thread, by sockets.
+//! Tests of the data thread over TCP.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -82,7 +82,7 @@ impl Member {
         client
     }
 
-    /// Makes the topic `t`, and writes these values into it.
+    /// Creates the topic `t` and produces these values.
     pub(crate) fn write(&self, values: &[&[u8]]) {
         let client = self.client();
         let topic = MetadataRequestTopic::named("t");
@@ -167,7 +167,7 @@ fn what_is_produced_is_fetched_also_after_a_restart() {
     let member = Member::start(&disk);
     member.write(&[]);
     let (producer, consumer) = (member.client(), member.client());
-    // The reader waits, and is woken; the writer has all its requests under way at a time.
+    // The fetch is delayed and then woken. The producer pipelines its requests.
     send(&consumer, 12, &fetch(0));
     let values = [1, 100_000, 2].map(|length| vec![7; length]);
     for value in &values {
@@ -227,7 +227,7 @@ fn who_takes_no_answers_is_not_listened_to_and_misses_none() {
     let (client, asked) = (member.client(), 200);
     (0..asked).for_each(|_| send(&client, 12, &fetch(0)));
     let held = || member.metrics.held_bytes.get();
-    wait("an answer waits", || held() >= 1_000_000);
+    wait("a response is buffered", || held() >= 1_000_000);
     assert!(held() < 2_000_000, "{}", held());
     for _ in 0..asked {
         let found = take::<FetchRequest>(&client, 12);
@@ -247,7 +247,7 @@ fn requests_that_never_end_make_room_for_those_that_do() {
     for mut client in &clients {
         client.write_all(&half).unwrap();
     }
-    wait("no room", || member.metrics.held_bytes.get() == HELD as i64);
+    wait("the budget is exhausted", || member.metrics.held_bytes.get() == HELD as i64);
     member.write(&[&vec![7; 1_000_000]]);
     assert!(member.metrics.dismissed.get() > 0);
     member.stop();

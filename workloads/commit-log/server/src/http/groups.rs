@@ -1,4 +1,4 @@
-//! Consumer groups: who is in, and how many records each has before it. Each group is known to the broker that serves it.
+//! The `/groups` routes: state, members and consumer lag. Only a group's coordinator can describe it.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::{Api, Name, name};
 #[serde(rename_all = "camelCase")]
 pub struct Groups {
     groups: Vec<Group>,
-    /// Who knows the others.
+    /// The URLs of the other coordinators.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     more_at: Vec<String>,
 }
@@ -26,7 +26,7 @@ pub struct Group {
     name: String,
     state: String,
     members: usize,
-    /// The records that it has before it, in partitions whose ends this broker knows.
+    /// The total lag, over the partitions that have a replica on this broker.
     lag: Offset,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     partitions: Vec<Partition>,
@@ -37,19 +37,19 @@ pub struct Group {
 struct Partition {
     topic: String,
     partition: i32,
-    /// What it reads next, if it has ever said so.
+    /// The committed offset, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
     end: Option<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
     lag: Option<Offset>,
-    /// Who reads it; nobody, where its records wait.
+    /// The assigned member; absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     read_by: Option<String>,
 }
 
-/// What a group has before it in a partition.
+/// The consumer lag in one partition.
 fn lag(partition: &ReadPartition) -> Option<Offset> {
     Some((partition.end? - partition.next?).max(0))
 }
@@ -80,7 +80,7 @@ impl Partition {
     }
 }
 
-/// `GET /groups`: those that this broker serves.
+/// `GET /groups`: the groups that this broker coordinates.
 pub async fn all(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>, Refused> {
     Parameters::of(&uri, &[])?;
     let errand = |broker: &mut Broker| {
@@ -128,13 +128,13 @@ pub async fn one(
             let there = api.on(&host, uri.path());
             Err(moved(&format!("Group {group}"), there))
         }
-        // Without a group nobody serves any.
+        // There is no coordinator until the first group exists.
         (Err(ErrorCode::GROUP_ID_NOT_FOUND), _) | (Err(ErrorCode::NOT_COORDINATOR), None) => {
             let detail = format!("There is no group {group}, as far as this broker knows.");
             Err(nothing("no-such-group", "No such group", detail).into())
         }
         (Err(error), _) => {
-            let detail = format!("Group {group} cannot be told of: {error}.");
+            let detail = format!("Group {group} cannot be described: {error}.");
             Err(not_served(&detail).into())
         }
     }

@@ -1,4 +1,4 @@
-//! Topics and groups over plain HTTP, to look at: nothing is changed here. Any broker answers what it knows, and says which one knows the
+//! The read-only HTTP API for topics, records and groups. A broker serves what it has, and points to the broker that has the
 //! rest.
 
 mod groups;
@@ -25,26 +25,26 @@ use tokio::time::timeout;
 use self::refused::{Refused, not_served};
 use crate::data::Door;
 
-/// The data thread answers within that, or is not to be disturbed.
+/// How long a request waits for the data thread.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// So many look at records at a time: what is unpacked for them takes memory.
+/// Limit on concurrent record reads, because decompression takes memory.
 const MOST_LOOKING: usize = 4;
 
-/// What the handlers share.
+/// The state that the handlers share.
 pub struct Api {
     door: Door,
     looking: Semaphore,
     own: i32,
-    /// Where clients find this API on other brokers: all are configured alike.
+    /// The scheme and port of this API, which are the same on all brokers.
     scheme: &'static str,
     port: u16,
 }
 
-/// A name in a path, if it is one.
+/// A path parameter, or why it is invalid.
 type Name = Result<Path<String>, PathRejection>;
 
 impl Api {
-    /// That of the broker `own`.
+    /// Creates the API of one broker.
     pub fn new(door: Door, own: i32, (scheme, port): (&'static str, u16)) -> Self {
         Self {
             door,
@@ -73,22 +73,22 @@ impl Api {
             .with_state(Arc::new(self))
     }
 
-    /// Asks the broker.
+    /// Runs a job on the data thread.
     async fn ask<T: Send + 'static>(
         &self,
         errand: impl FnOnce(&mut Broker) -> T + Send + 'static,
     ) -> Result<T, Refused> {
         let came = timeout(PATIENCE, self.door.run(errand)).await;
         let came = came.ok().flatten();
-        came.ok_or_else(|| not_served("The broker is ending, or has too much to do.").into())
+        came.ok_or_else(|| not_served("The broker is stopping or overloaded.").into())
     }
 
-    /// What the brokers have agreed on.
+    /// The broker's current cluster metadata.
     async fn state(&self) -> Result<Arc<State>, Refused> {
         self.ask(|broker| Arc::clone(broker.agreed())).await
     }
 
-    /// A path on another broker.
+    /// The URL of a path on another broker.
     fn on(&self, host: &str, path: &str) -> String {
         let host = match host.contains(':') {
             true => format!("[{host}]"),

@@ -1,4 +1,4 @@
-//! What is in a topic. Each partition is looked at by itself, so that clients are not kept waiting for all of them.
+//! The `/topics/{topic}/records` route. Each partition is read in a separate job, so that Kafka clients are not blocked for long.
 
 use std::sync::Arc;
 
@@ -21,18 +21,18 @@ const PARTITION: &str = "partition";
 const FROM: &str = "from";
 const LIMIT: &str = "limit";
 
-/// As many records as are told where nobody says how many, and at most.
+/// The default and the maximum of `limit`.
 const RECORDS: usize = 10;
 const MOST_RECORDS: usize = 1000;
-/// So many bytes of batches are read for an answer, unless one is larger; and so many of records are told.
+/// Limit on the batch bytes read, unless one batch is larger, and on the record bytes returned.
 const MOST_BYTES: usize = 1 << 20;
-/// Of a longer key or value its beginning is told.
+/// A longer key or value is truncated.
 const MOST_SHOWN: usize = 64 << 10;
 
 #[derive(Serialize)]
 pub struct Records {
     topic: String,
-    /// Those that were looked at, from the first one on, until there were enough records.
+    /// The partitions that were read, in order, until the limit was reached.
     partitions: Vec<Partition>,
 }
 
@@ -46,13 +46,13 @@ enum Partition {
 #[derive(Serialize)]
 struct Here {
     partition: usize,
-    /// All that is there.
+    /// The committed offset range.
     start: Offset,
     end: Offset,
     records: Vec<Record>,
-    /// From where on there is more, if it is not the end.
+    /// The offset to continue from.
     next: Offset,
-    /// Records that were passed over: nobody here can unpack them.
+    /// Records skipped because they cannot be decompressed.
     #[serde(skip_serializing_if = "is_zero")]
     unreadable: usize,
 }
@@ -60,7 +60,7 @@ struct Here {
 #[derive(Serialize)]
 struct Elsewhere {
     partition: usize,
-    /// Who knows it; nobody, if nobody leads it.
+    /// The URL on the leader; absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     at: Option<String>,
 }
@@ -72,7 +72,7 @@ struct Record {
     timestamp: Millis,
     key: Option<Part>,
     value: Option<Part>,
-    /// The length of a value of which only the beginning is told.
+    /// The full length of a truncated value.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_bytes: Option<usize>,
 }
@@ -86,12 +86,12 @@ pub enum Part {
 }
 
 impl Part {
-    /// Text is what a person can read: no control characters, but for ends of lines and tabs.
+    /// Uses text for UTF-8 without control characters other than line ends and tabs, and base64 otherwise.
     pub fn of(bytes: &[u8]) -> Self {
         let shown = &bytes[..bytes.len().min(MOST_SHOWN)];
         let text = match std::str::from_utf8(shown) {
             Ok(text) => Some(text),
-            // A character was cut in two.
+            // The truncation split a character.
             Err(error) if error.error_len().is_none() && shown.len() < bytes.len() => {
                 std::str::from_utf8(&shown[..error.valid_up_to()]).ok()
             }
@@ -110,7 +110,7 @@ impl Part {
     }
 }
 
-/// What may still be told.
+/// The remaining response budget.
 #[derive(Clone, Copy)]
 struct Room {
     records: usize,
@@ -131,7 +131,7 @@ impl Record {
 }
 
 impl Here {
-    /// No more than `most` records, and no more than there is room for; and what is left of that.
+    /// Converts a page within the record limit and the budget. Also returns the remaining budget.
     fn of(partition: usize, look: &Look, most: usize, mut room: Room) -> (Self, Room) {
         let mut records = Vec::new();
         let looked = look.records(|record| {
@@ -158,7 +158,7 @@ impl Here {
     }
 }
 
-/// What somebody wants to see.
+/// The parsed query parameters.
 struct Wanted {
     partition: Option<usize>,
     from: Option<usize>,
@@ -180,18 +180,18 @@ impl Wanted {
         })
     }
 
-    /// That a topic of so many partitions has it.
+    /// Checks that the requested partition exists.
     fn check(&self, partitions: usize) -> Result<(), Refusal> {
         match self.partition {
             Some(partition) if partition >= partitions => {
-                let words = format!("The topic has {partitions}, and the first one is 0.");
+                let words = format!("The topic has {partitions} partitions, numbered from 0.");
                 Err(bad_request(PARTITION, words))
             }
             _ => Ok(()),
         }
     }
 
-    /// The same of one partition.
+    /// The same query for a single partition.
     fn path(&self, path: &str, partition: usize) -> String {
         let from = self.from.map(|from| format!("&{FROM}={from}"));
         let (from, limit) = (from.unwrap_or_default(), self.limit);
@@ -199,7 +199,7 @@ impl Wanted {
     }
 }
 
-/// `GET /topics/{topic}/records?partition=&from=&limit=`: of one partition or of each, from an offset on or else its last records.
+/// `GET /topics/{topic}/records?partition=&from=&limit=`: reads one or all partitions, from an offset or else their last records.
 pub async fn records(
     State(api): State<Arc<Api>>,
     uri: Uri,
@@ -208,7 +208,7 @@ pub async fn records(
     let topic = name(topic, "topic")?;
     let wanted = Wanted::of(&uri)?;
     let permit = api.looking.try_acquire();
-    let _permit = permit.map_err(|_| busy("others look at records, too"))?;
+    let _permit = permit.map_err(|_| busy("too many record reads are in progress"))?;
     let state = api.state().await?;
     let known = state.topics.get(&topic).ok_or_else(|| no_topic(&topic))?;
     wanted.check(known.partitions.len())?;
@@ -250,7 +250,7 @@ pub async fn records(
 }
 
 impl Api {
-    /// Looks into a partition, if it is kept here: at so many offsets.
+    /// Reads a page from a local replica.
     async fn look(
         &self,
         (topic, partition): (String, usize),
@@ -258,7 +258,7 @@ impl Api {
         most: usize,
         room: Room,
     ) -> Result<Result<(Here, Room), ErrorCode>, Refused> {
-        // No log is so long.
+        // An offset that overflows is past any log end.
         let from = from.map(|from| Offset::try_from(from).unwrap_or(Offset::MAX));
         let errand = move |broker: &mut Broker| {
             broker.look(&topic, partition as i32, from, most as Offset, room.bytes)
@@ -267,7 +267,7 @@ impl Api {
             Ok(look) => look,
             Err(error) => return Ok(Err(error)),
         };
-        // To unpack them takes time.
+        // Decompression is slow, so it runs on a blocking thread.
         let told = spawn_blocking(move || Here::of(partition, &look, most, room)).await;
         let told = told.map_err(|_| internal("The records could not be shown."))?;
         Ok(Ok(told))

@@ -1,4 +1,4 @@
-//! What is refused, and where to ask instead.
+//! Error and redirect responses of the HTTP API.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use ::http::header::LOCATION;
 use axum::response::{IntoResponse, Response};
 use quorate_node::http::problem::Refusal;
 
-/// Leaders change within this.
+/// The `Retry-After` value. Leader changes complete within it.
 const SOON: Duration = Duration::from_secs(1);
 
-/// A refusal, and where the answer is.
+/// A problem response with an optional redirect target.
 #[derive(Debug)]
 pub struct Refused {
     refusal: Refusal,
@@ -33,9 +33,9 @@ impl IntoResponse for Refused {
     }
 }
 
-/// 307: another broker knows.
+/// 307: another broker has the data.
 pub fn moved(what: &str, there: String) -> Refused {
-    let detail = format!("{what} is another broker's: {there} (`curl --location` goes there).");
+    let detail = format!("{what} is served by another broker: {there} (`curl --location` follows the redirect).");
     let status = StatusCode::TEMPORARY_REDIRECT;
     Refused {
         refusal: Refusal::new(status, "moved", "Moved", detail),
@@ -48,8 +48,8 @@ pub fn nothing(kind: &str, title: &str, detail: String) -> Refusal {
     Refusal::new(StatusCode::NOT_FOUND, kind, title, detail)
 }
 
-/// 503: nobody can tell now.
+/// 503: temporarily unavailable.
 pub fn not_served(detail: &str) -> Refusal {
     let status = StatusCode::SERVICE_UNAVAILABLE;
-    Refusal::new(status, "not-served", "Not served now", detail).retry_after(SOON)
+    Refusal::new(status, "not-served", "Temporarily unavailable", detail).retry_after(SOON)
 }

@@ -1,4 +1,4 @@
-//! The API in front of a data thread.
+//! Tests of the HTTP API against a running data thread.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -29,7 +29,7 @@ impl Site {
         Self { member, address }
     }
 
-    /// The status, and the document.
+    /// Sends a request and returns the status and the JSON body.
     fn ask(&self, request: &str) -> (u16, Value) {
         let mut stream = TcpStream::connect(self.address).unwrap();
         let head = format!("{request} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");

@@ -1,4 +1,4 @@
-//! Which topics there are; of one, who keeps and leads its partitions, and what they have.
+//! The `/topics` routes: the topic list, and each partition's leader, replicas, ISR and offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,11 +26,11 @@ pub struct Topics {
 struct Line {
     name: String,
     partitions: usize,
-    /// So many keep each, as soon as there are as many brokers.
+    /// The target replication factor.
     replicas: i32,
-    /// Partitions of which a replica lacks something.
+    /// The number of under-replicated partitions.
     lagging: usize,
-    /// Partitions that nobody leads.
+    /// The number of partitions without a leader.
     leaderless: usize,
 }
 
@@ -62,7 +62,7 @@ pub async fn all(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Topics>, 
 #[derive(Serialize)]
 pub struct One {
     name: String,
-    /// What is set for it alone.
+    /// The topic's config overrides.
     settings: BTreeMap<String, String>,
     partitions: Vec<Partition>,
 }
@@ -75,12 +75,12 @@ struct Partition {
     leader: Option<i32>,
     replicas: Vec<i32>,
     in_sync: BTreeSet<i32>,
-    /// The oldest offset, and that behind the last acknowledged record, as far as this broker knows.
+    /// The log start offset and the end of the committed records, if this broker has a replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     start: Option<Offset>,
     #[serde(skip_serializing_if = "Option::is_none")]
     end: Option<Offset>,
-    /// Who knows it, if this broker does not.
+    /// The URL on the leader, if this broker has no usable replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     at: Option<String>,
 }
@@ -125,7 +125,7 @@ pub async fn one(State(api): State<Arc<Api>>, uri: Uri, topic: Name) -> Result<J
 }
 
 impl Api {
-    /// A path on the broker that leads a partition, if that is another one.
+    /// The URL of a path on a partition's leader, unless that is this broker.
     pub fn leader(&self, state: &cluster::State, keepers: &Keepers, path: &str) -> Option<String> {
         let other = Some(keepers.leader).filter(|leader| *leader != self.own);
         let member = state.brokers.get(&other?)?;
@@ -135,6 +135,6 @@ impl Api {
 
 /// 404.
 pub fn no_topic(topic: &str) -> Refusal {
-    let detail = format!("There is no topic {topic}. /topics lists those that there are.");
+    let detail = format!("There is no topic {topic}. /topics lists all topics.");
     nothing("no-such-topic", "No such topic", detail)
 }

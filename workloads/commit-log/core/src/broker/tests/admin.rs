@@ -1,4 +1,4 @@
-//! What people ask and change by the tools of others.
+//! The admin APIs that Kafka's tools use.
 
 use super::groups::{heartbeat, join};
 use super::*;
@@ -77,7 +77,7 @@ fn groups_are_told_of_and_forgotten_for_good() {
     assert_eq!((only.client.as_str(), only.host.as_str()), ("me", "there"));
     assert_eq!((&only.member, &only.part), (&joined.member, &part));
 
-    // Partition 0 has nobody.
+    // Partition 0 is unassigned.
     let heartbeats = |lab: &mut Lab| {
         for _ in 0..120 {
             lab.wait(900);
@@ -135,7 +135,7 @@ fn a_group_forgets_some_partitions_but_none_that_it_reads() {
     let refused = errors(lab.ask(client, 0, &request));
     assert_eq!(refused, [ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC; 2]);
     lab.wait(100);
-    // Nobody hears of the member any more.
+    // The member's session expires.
     lab.wait(1000);
     assert_eq!(committed(&mut lab, client, "g"), [3]);
     assert_eq!(errors(lab.ask(client, 0, &request)), [ErrorCode::NONE; 2]);
@@ -403,7 +403,7 @@ fn a_partition_that_lost_its_only_replica_is_offline_until_an_unclean_election()
     assert_eq!(lab.broker.leaderless(), []);
 
     let empty = MemFs::default();
-    // The lab derives the incarnation from what was written to the disk.
+    // The harness derives the incarnation from the bytes written to the disk.
     empty
         .create(Path::new("other"))
         .unwrap()

@@ -1,8 +1,8 @@
-//! A broker that no controller answers.
+//! A broker that cannot reach an active controller.
 
 use super::*;
 
-/// Who is hung up on within two seconds, in each tenth of which something is done.
+/// Runs for two seconds, calling `meanwhile` every 100 ms. Returns the clients to disconnect.
 fn stranded(lab: &mut Lab, mut meanwhile: impl FnMut(&mut Lab)) -> BTreeSet<ClientId> {
     for _ in 0..20 {
         meanwhile(lab);
@@ -17,7 +17,7 @@ fn those_who_wait_in_vain_are_hung_up_on_and_nobody_else() {
     let (mut lab, _idle) = Lab::with_topic();
     let [reader, writer] = [(); 2].map(|()| lab.broker.connect());
     lab.send(reader, 12, &fetch(0, 60_000));
-    assert_eq!(stranded(&mut lab, Lab::decide), [].into(), "it is guided");
+    assert_eq!(stranded(&mut lab, Lab::decide), [].into(), "the controller responds");
 
     let write = |lab: &mut Lab| {
         let mut request = produce("a", Stamp::NONE);

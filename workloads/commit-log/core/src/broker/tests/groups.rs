@@ -1,10 +1,10 @@
-//! Consumer groups, their offsets, and what both may take.
+//! Consumer groups, committed offsets and their memory limits.
 
 use super::*;
 
-/// Joins, and comes again by the name that it is given.
+/// Joins, and rejoins with the assigned member id.
 pub(super) fn join(lab: &mut Lab, client: ClientId) -> JoinGroupRequest {
-    // It wants to read `t`.
+    // A subscription to `t`.
     let protocol = JoinProtocol {
         name: "range".into(),
         metadata: Bytes::from_static(b"\0\0\0\0\0\x01\0\x01t"),
@@ -74,7 +74,7 @@ fn members_share_the_work_and_begin_anew_when_one_goes() {
         assert_eq!(answer.part, joined.member.as_bytes());
         assert_eq!(heartbeat(&mut lab, *client, joined), ErrorCode::NONE);
     }
-    // The second one falls silent, and the first one has all the work.
+    // The second member's session expires, and the group rebalances.
     lab.wait(900);
     assert_eq!(heartbeat(&mut lab, a, &joined[0]), ErrorCode::NONE);
     lab.wait(100);
@@ -136,7 +136,7 @@ fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
     assert_eq!(
         lab.answer::<OffsetCommitRequest>(client, 8),
         None,
-        "the disk has it not yet"
+        "the commit is not flushed yet"
     );
     lab.flush();
     let answer = lab.answer::<OffsetCommitRequest>(client, 8).unwrap();
@@ -172,7 +172,7 @@ fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
     }
 }
 
-/// A group says how far it has come in the first partition.
+/// Commits an offset for partition 0, with metadata of this length.
 fn commit(lab: &mut Lab, client: ClientId, group: &str, offset: Offset, left: usize) -> ErrorCode {
     let partition = CommitPartition {
         offset,

@@ -1,8 +1,8 @@
-//! What people see.
+//! Browsing records and groups.
 
 use super::*;
 
-/// Offsets and values from somewhere on, and what comes next.
+/// A page of offsets and values, and the next offset.
 fn look(
     lab: &mut Lab,
     from: Option<Offset>,

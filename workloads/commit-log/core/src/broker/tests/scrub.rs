@@ -1,11 +1,11 @@
-//! Damage that nobody has come across.
+//! Scrubbing finds corruption in data that no client has read.
 
 use std::path::PathBuf;
 
 use super::*;
 
 impl Lab {
-    /// Verifies all that is due; how many bytes that were, and whether any were damaged.
+    /// Runs all due scrubs. Returns the bytes verified and whether corruption was found.
     fn scrub(&mut self) -> (u64, bool) {
         let mut verified = 0;
         while let Some((id, mut scrub)) = self.broker.begin_scrub(self.now) {
@@ -28,7 +28,7 @@ impl Lab {
     }
 }
 
-/// A topic whose first partition has several segments, and how many bytes they have.
+/// A topic whose first partition has several segments, and their total size.
 fn with_segments() -> (Lab, ClientId, u64) {
     let (mut lab, client) = Lab::with_topic();
     for number in 0..60 {
@@ -66,7 +66,7 @@ fn a_flipped_bit_is_found_before_anybody_reads_it_and_nothing_is_cut() {
         faults.len() == 1 && faults[0].1.contains(&file),
         "{faults:?}"
     );
-    assert_eq!(sizes(&lab), before, "what is damaged stays as it is");
+    assert_eq!(sizes(&lab), before, "a corrupt log is left untouched");
     assert_eq!(lab.fetch(client, 59).error, ErrorCode::KAFKA_STORAGE_ERROR);
 }
 

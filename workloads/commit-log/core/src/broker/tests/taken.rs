@@ -1,4 +1,4 @@
-//! What is taken from producers, when it is acknowledged, and which time it has.
+//! Produce: validation, acknowledgement and timestamps.
 
 use super::*;
 
@@ -107,7 +107,7 @@ fn old_records_go_though_new_ones_trickle_into_their_segment() {
 #[test]
 fn a_batch_that_no_consumer_could_read_is_refused() {
     let (mut lab, client) = Lab::with_topic();
-    // A codec that there is not, a record that is longer than its batch, and one with another offset.
+    // An unknown codec, a record longer than its batch, and a wrong offset delta.
     for (place, byte) in [(22, 7), (61, 100), (64, 2)] {
         let mut bytes = at(3);
         bytes[place] = byte;

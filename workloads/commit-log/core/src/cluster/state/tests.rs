@@ -1,3 +1,5 @@
+//! Tests of replica placement, ISR and ELR changes, and leader election.
+
 use super::*;
 
 /// Metadata with this many brokers and one topic.

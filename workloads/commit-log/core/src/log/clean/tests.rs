@@ -1,3 +1,5 @@
+//! Tests of log compaction.
+
 use quorate_kafka::{BatchHead, NewRecord, Stamp, batch_of};
 use quorate_store::{FileSystem, MemFs};
 
