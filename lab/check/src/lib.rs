@@ -1,4 +1,5 @@
-//! Checkers of histories. Each says what it judges, in what model, and gives up rather than guess.
+//! History checkers: linearizability of registers, and the guarantees of a log. A bounded search reports that it gave up instead
+//! of guessing.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

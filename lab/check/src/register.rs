@@ -1,4 +1,4 @@
-//! A key-value history as independent registers: reads, writes of unique values, deletes.
+//! Checks a key-value history for linearizability, as independent registers with reads, writes of unique values and deletes.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -39,23 +39,23 @@ enum RegisterInput {
     Write(Option<u32>),
 }
 
-/// What was found of one key.
+/// The result for one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyVerdict {
     /// The key.
     pub key: String,
     /// Its verdict; indices point into `operations`.
     pub verdict: Verdict,
-    /// The key's operations that were judged.
+    /// The key's operations that were checked.
     pub operations: Vec<Operation>,
 }
 
-/// What was found of a history.
+/// The result for a history.
 #[derive(Clone, Debug, Default)]
 pub struct RegisterReport {
-    /// Operations judged.
+    /// The number of operations checked.
     pub operations: usize,
-    /// Keys judged.
+    /// The number of keys checked.
     pub keys: usize,
     /// The keys that are not linearizable, or for which the search gave up.
     pub bad: Vec<KeyVerdict>,
@@ -67,7 +67,7 @@ impl RegisterReport {
         self.bad.is_empty()
     }
 
-    /// The report in words, for a test's message.
+    /// Formats the report for a test failure.
     pub fn explain(&self) -> String {
         let mut text = format!("{} operations on {} keys: ", self.operations, self.keys);
         if self.bad.is_empty() {
@@ -103,7 +103,7 @@ impl RegisterReport {
     }
 }
 
-/// Judges every key of a history by itself (linearizability is local: Herlihy and Wing 1990, theorem 1).
+/// Checks each key independently (linearizability is local: Herlihy and Wing 1990, theorem 1).
 pub fn check_registers(history: &[Operation], limits: Limits) -> RegisterReport {
     let mut by_key: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
     for operation in history {
@@ -126,9 +126,9 @@ pub fn check_registers(history: &[Operation], limits: Limits) -> RegisterReport 
     report
 }
 
-/// Leaves out what cannot matter: refused operations, reads without an answer, and writes of unknown outcome whose
-/// value nobody read. (Whatever order explains the history with such a write explains it without, since values are
-/// unique; each one kept would double the search.)
+/// Drops the operations that cannot affect the verdict: refused ones, reads without a response, and indeterminate writes whose
+/// value was never read. Values are unique, so a linearization with such a write is also valid without it. Each one kept would
+/// double the search.
 fn relevant(operations: &[&Operation]) -> Vec<Operation> {
     let read: HashSet<&str> = operations
         .iter()
@@ -177,8 +177,8 @@ fn calls(operations: &[Operation]) -> Vec<Call<RegisterInput, Option<u32>>> {
     calls
 }
 
-/// The same history with one read made stale, which a checker must reject: a read that began after an acknowledged
-/// write of another value is given the value from before. `None` if the history has no such read.
+/// Returns the history with one stale read, which a checker must reject: a read that began after an acknowledged write returns an
+/// earlier value. `None` if the history has no suitable read.
 pub fn make_one_read_stale(history: &[Operation]) -> Option<Vec<Operation>> {
     for (i, read) in history.iter().enumerate() {
         let (Action::Read, Outcome::Done(Some(seen))) = (&read.action, &read.outcome) else {

@@ -1,20 +1,20 @@
-//! Linearizability by search: the algorithm of Wing and Gong (1993) with Lowe's cache of configurations already
-//! tried (2017), as Porcupine does it. Deciding it is NP-complete, so the search is bounded and may give up.
+//! A linearizability checker: the search of Wing and Gong (1993) with Lowe's cache of visited configurations (2017), as in
+//! Porcupine. The problem is NP-complete, so the search is bounded and may give up.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// A sequential object: what a call may answer, and what it leaves behind.
+/// The sequential specification of an object.
 pub trait Model {
     /// The object's state.
     type State: Clone + Eq + Hash;
-    /// What is asked.
+    /// The input of a call.
     type Input;
-    /// What is answered.
+    /// The output of a call.
     type Output;
     /// The state before the first call.
     fn init(&self) -> Self::State;
-    /// The state after `input`, if the object may answer `output` to it; with no output known, any answer will do.
+    /// The state after `input`, or `None` if `output` is not legal. An unknown output matches any.
     fn step(
         &self,
         state: &Self::State,
@@ -26,17 +26,17 @@ pub trait Model {
 /// One call in a history.
 #[derive(Clone, Debug)]
 pub struct Call<I, O> {
-    /// When it was made.
+    /// The invocation time.
     pub invoked: u64,
-    /// When it was answered; of no meaning without an output.
+    /// The response time; ignored without an output.
     pub returned: u64,
-    /// What was asked.
+    /// The input.
     pub input: I,
-    /// What was answered. `None`: it may take effect at any time from `invoked` on, or never.
+    /// The output. With `None` the call may take effect at any time after `invoked`, or never.
     pub output: Option<O>,
 }
 
-/// How much the search may cost.
+/// Limits on the search.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// Configurations remembered, which bounds memory.
@@ -51,16 +51,16 @@ impl Default for Limits {
     }
 }
 
-/// What a check found.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order that explains every answer; these are the calls in one such order.
+    /// The history is linearizable, for example in this order of calls.
     Linearizable(Vec<usize>),
-    /// There is none. The longest explained prefix, and the call that could not be explained after it.
+    /// The history is not linearizable.
     Violation {
-        /// Calls in the order that explains most.
+        /// The longest prefix that could be linearized.
         explained: Vec<usize>,
-        /// A call that had returned by then and fits nowhere.
+        /// A call that had returned by then and cannot be placed.
         unexplained: usize,
     },
     /// The limits were reached first.
@@ -143,7 +143,7 @@ impl Events {
     }
 }
 
-/// Judges a history against a model.
+/// Checks a history against a model.
 pub fn check<M: Model>(model: &M, calls: &[Call<M::Input, M::Output>], limits: Limits) -> Verdict {
     let mut events = Events::new(calls);
     let mut state = model.init();
@@ -154,9 +154,9 @@ pub fn check<M: Model>(model: &M, calls: &[Call<M::Input, M::Output>], limits: L
     let mut stuck_at = 0;
     let mut answered_left = calls.iter().filter(|c| c.output.is_some()).count();
     let mut slot = events.next[0];
-    // Calls without an answer need not happen: the history is explained once every answered call is.
+    // Calls without a response need not take effect, so the search ends once all completed calls are placed.
     while answered_left > 0 {
-        // An answered call's response lies ahead while any is left, so the list cannot end here.
+        // The list cannot end here: the response of an unplaced completed call is still ahead.
         let (call, is_response) = events.what[slot];
         if !is_response {
             let next = model.step(&state, &calls[call].input, calls[call].output.as_ref());

@@ -1,4 +1,4 @@
-//! Histories of operations: what clients asked, when, and what they were told.
+//! Operation histories: each client request with its timing and outcome.
 //!
 //! Times are microseconds on one clock (the recorder's): an operation took effect, if at all, between `invoked` and
 //! `returned`.

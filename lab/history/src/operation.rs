@@ -1,42 +1,42 @@
-//! What a client asked, and what it was told.
+//! The operations of a history.
 
 /// One operation on one key of a key-value store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// Who asked; a client has one operation under way at a time.
+    /// The client, which has one operation in flight at a time.
     pub client: u64,
-    /// On which key. Keys are independent, so a history is judged key by key.
+    /// The key. Keys are independent, so a history is checked key by key.
     pub key: String,
-    /// What was asked.
+    /// The request.
     pub action: Action,
     /// When it was sent, in microseconds.
     pub invoked: u64,
-    /// When the answer came, in microseconds; of an unknown outcome, when the client gave up.
+    /// When the response arrived or the client timed out, in microseconds.
     pub returned: u64,
-    /// What the answer was.
+    /// The outcome.
     pub outcome: Outcome,
-    /// Which member was asked, for the reader.
+    /// The member that got the request, for diagnostics.
     pub member: Option<String>,
 }
 
-/// What was asked of a key.
+/// A request on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Its value.
+    /// Reads the value.
     Read,
-    /// To have this value; values are unique in a history.
+    /// Writes this value. Values are unique in a history.
     Write(String),
-    /// To be gone.
+    /// Deletes the key.
     Delete,
 }
 
-/// What the client was told.
+/// The outcome that the client observed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It was done; of a read, the value found.
+    /// It succeeded. A read carries the value found.
     Done(Option<String>),
-    /// It certainly was not done, and never will be.
+    /// It definitely failed and will never take effect.
     Refused,
-    /// It may have been done, may be done later, or never.
+    /// Indeterminate: it may have taken effect, may do so later, or never.
     Unknown,
 }

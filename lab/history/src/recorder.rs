@@ -1,4 +1,4 @@
-//! Collects what many clients did, on one clock.
+//! Records the operations of many clients on one clock.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -27,7 +27,7 @@ impl Recorder {
         self.origin.elapsed().as_micros() as u64
     }
 
-    /// Takes one operation down that was invoked at `invoked` and has just returned.
+    /// Records an operation that was invoked at `invoked` and has just returned.
     pub fn record(
         &self,
         client: u64,
@@ -55,7 +55,7 @@ impl Recorder {
         self.locked().clone()
     }
 
-    /// How many operations with a known, good outcome returned within `[from, to]`, and how many of them were writes.
+    /// The number of successful operations that returned within `[from, to]`, and how many of them were writes.
     pub fn acknowledged(&self, from: u64, to: u64) -> (usize, usize) {
         let operations = self.locked();
         let within = |o: &&Operation| {
@@ -66,7 +66,7 @@ impl Recorder {
         (acknowledged().count(), writes.count())
     }
 
-    /// How many operations were refused or given up within `[from, to]`.
+    /// The number of operations that were refused or timed out within `[from, to]`.
     pub fn lost(&self, from: u64, to: u64) -> usize {
         let is_lost = |o: &&Operation| {
             !matches!(o.outcome, Outcome::Done(_)) && (from..=to).contains(&o.returned)

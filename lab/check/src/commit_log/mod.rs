@@ -1,5 +1,5 @@
-//! What must be true of a log, whoever looks, after Jepsen's workload for Kafka. It is told what clients see as they see it, in any order
-//! between clients, and answers with the first thing that cannot be. No two records may have the same value.
+//! A log checker, modelled on Jepsen's Kafka workload. It takes client observations as they happen, in any order between clients,
+//! and reports the first anomaly. Record values must be unique.
 
 #[cfg(test)]
 mod tests;
@@ -10,20 +10,20 @@ use std::fmt;
 /// A partition and an offset in it.
 pub type Spot = (i32, i64);
 
-/// What cannot be.
+/// A violation of the log's guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Anomaly {
-    /// An offset had one value, and then another.
+    /// One offset was observed with two values.
     TwoValues(Spot, u64, u64),
-    /// A value is in two places.
+    /// One value was observed at two offsets.
     Duplicated(u64, Spot, Spot),
-    /// A producer's record is here, and the one that it wrote before is at this offset.
+    /// A producer's record is not after its previous one, which is at the given offset.
     Reordered(Spot, i64),
-    /// A reader passed over a record that somebody had seen here.
+    /// A consumer skipped a record that had been observed here.
     Lost(Spot),
-    /// A reader was given this record in the place of the one at that offset.
+    /// A consumer got this record instead of the one at the given offset.
     NotContiguous(Spot, i64),
-    /// The partition ends here, and all below that offset was acknowledged.
+    /// The partition ends here, although records were acknowledged up to the given offset.
     Unseen(Spot, i64),
 }
 
@@ -31,21 +31,21 @@ impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TwoValues(spot, was, is) => {
-                write!(f, "one value: {spot:?} was {was}, and is {is}")
+                write!(f, "inconsistent offset: {spot:?} had value {was} and now has {is}")
             }
             Self::Duplicated(value, one, other) => {
-                write!(f, "once: {value} is at {one:?} and at {other:?}")
+                write!(f, "duplicate: value {value} is at {one:?} and at {other:?}")
             }
             Self::Reordered(spot, before) => {
-                write!(f, "order: {spot:?} was written after offset {before}")
+                write!(f, "reordered: {spot:?} was written after offset {before}")
             }
-            Self::Lost(spot) => write!(f, "nothing lost: {spot:?} was there, and is passed over"),
+            Self::Lost(spot) => write!(f, "lost write: {spot:?} was observed and later skipped"),
             Self::NotContiguous(spot, next) => {
-                write!(f, "contiguity: {spot:?} follows, and not offset {next}")
+                write!(f, "non-contiguous read: got {spot:?}, expected offset {next}")
             }
             Self::Unseen(spot, end) => write!(
                 f,
-                "nothing lost: it ends at {spot:?}, and {end} was acknowledged"
+                "lost write: the log ends at {spot:?}, but was acknowledged up to {end}"
             ),
         }
     }
@@ -53,10 +53,10 @@ impl fmt::Display for Anomaly {
 
 impl std::error::Error for Anomaly {}
 
-/// What was seen of a topic.
+/// The observations of one topic.
 #[derive(Debug, Default)]
 pub struct Records {
-    /// Whether readers may miss what was superseded.
+    /// Whether consumers may skip superseded records.
     is_compacted: bool,
     values: BTreeMap<Spot, u64>,
     spots: BTreeMap<u64, Spot>,
@@ -65,7 +65,7 @@ pub struct Records {
 }
 
 impl Records {
-    /// Those of a topic of which only the latest value of each key is kept, or all.
+    /// Creates a checker for a compacted or an ordinary topic.
     #[must_use]
     pub fn new(is_compacted: bool) -> Self {
         Self {
@@ -74,10 +74,10 @@ impl Records {
         }
     }
 
-    /// A producer hears where a record is; of its records in the order in which it wrote them.
+    /// Records an acknowledgement. Call it in the order in which the producer wrote its records.
     ///
     /// # Errors
-    /// It cannot be there.
+    /// The offset has another value, or is out of order.
     pub fn acknowledged(&mut self, producer: usize, spot: Spot, value: u64) -> Result<(), Anomaly> {
         self.note(spot, value)?;
         match self.acknowledged.insert((spot.0, producer), spot.1) {
@@ -86,10 +86,10 @@ impl Records {
         }
     }
 
-    /// A reader that has come to the offset `next` is given a record.
+    /// Records a read by a consumer at position `next`.
     ///
     /// # Errors
-    /// It is not the one that follows.
+    /// The record is not the next one, or the offset has another value.
     pub fn read(&mut self, next: i64, spot: Spot, value: u64) -> Result<(), Anomaly> {
         if spot.1 < next {
             return Err(Anomaly::NotContiguous(spot, next));
@@ -102,10 +102,10 @@ impl Records {
         self.note(spot, value)
     }
 
-    /// A value is read that was written once.
+    /// Checks that a value that was written once has only one offset.
     ///
     /// # Errors
-    /// It is elsewhere, too.
+    /// The value was also read at another offset.
     pub fn once(&mut self, spot: Spot, value: u64) -> Result<(), Anomaly> {
         match *self.spots.entry(value).or_insert(spot) {
             known if known == spot => Ok(()),
@@ -113,10 +113,10 @@ impl Records {
         }
     }
 
-    /// When nobody writes any more, a partition was read from its beginning up to here, and there is no more.
+    /// Checks the end of a full read of a partition, made after all writes have stopped.
     ///
     /// # Errors
-    /// More was acknowledged.
+    /// Records beyond it were acknowledged.
     pub fn ends_at(&self, end: Spot) -> Result<(), Anomaly> {
         let of_all = self.acknowledged.range((end.0, 0)..=(end.0, usize::MAX));
         match of_all.map(|(_, last)| last + 1).max() {
@@ -125,7 +125,7 @@ impl Records {
         }
     }
 
-    /// All that was seen of a partition: offsets and values, in their order.
+    /// All observed offsets and values of a partition, in order.
     pub fn of(&self, partition: i32) -> impl Iterator<Item = (i64, u64)> {
         let values = self.values.range((partition, 0)..=(partition, i64::MAX));
         values.map(|(spot, value)| (spot.1, *value))

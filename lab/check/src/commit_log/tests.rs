@@ -1,7 +1,9 @@
+//! Tests that the log checker detects each anomaly.
+
 use super::Anomaly::*;
 use super::*;
 
-/// One producer writes 10, 11 and 12 and hears these offsets; then somebody reads all there is.
+/// One producer writes 10, 11 and 12 and gets these offsets. Then a consumer reads `log`.
 fn judged(is_compacted: bool, offsets: [i64; 3], log: &[(i64, u64)]) -> Result<(), Anomaly> {
     let mut records = Records::new(is_compacted);
     for (offset, value) in offsets.into_iter().zip(10..) {

@@ -1,10 +1,10 @@
-//! Faults end, and progress is demanded: every partition takes records again, all replicas catch up, who is to lead does, and in the end
-//! everything is read once more.
+//! The liveness check after faults end: every partition accepts writes, every replica rejoins the ISR, the preferred leaders
+//! return, and consumers read everything again.
 
 use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
 
-/// How long that may take, once nothing fails any more.
+/// How long each phase may take without faults.
 const PATIENCE: Time = ms(15_000);
 
 impl World {
@@ -61,14 +61,14 @@ impl World {
                 if keepers.in_sync.len() < keepers.replicas.len() {
                     let in_sync = &keepers.in_sync;
                     return Some(format!(
-                        "partition {index} of {name} has {in_sync:?} in sync"
+                        "partition {index} of {name} is under-replicated, with ISR {in_sync:?}"
                     ));
                 }
                 let leader = keepers.leader;
                 if keepers.replicas.first() != Some(&leader) {
                     let replicas = &keepers.replicas;
                     return Some(format!(
-                        "partition {index} of {name}, which {replicas:?} keep, is led by {leader}"
+                        "partition {index} of {name} has replicas {replicas:?} but is led by {leader}"
                     ));
                 }
             }

@@ -1,5 +1,5 @@
-//! The model of the raft group: one state, changed by one command after the other. What is asked through a member that does not
-//! reach a majority may stay without an answer, and be applied nevertheless.
+//! A model of the metadata raft group: one state, changed by one batch at a time. A proposal through a member without a quorum
+//! gets no response, but may still be applied.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,38 +11,38 @@ use quorate_commit_log_core::cluster::{FEATURE_LEVEL, Keepers, Machine, State};
 use super::world::{Event as Happens, World};
 use crate::queue::{Time, ms};
 
-/// What happens in the group.
+/// An event in the metadata group.
 #[derive(Debug)]
 pub enum Event {
-    /// Members learn what they lack; a leader that reaches nobody is replaced.
+    /// Members catch up, and a leader without a quorum is replaced.
     Tick,
-    /// Commands get their place.
+    /// A proposal reaches the log.
     Commit {
         at: usize,
         life: u64,
         ticket: u64,
         commands: Bytes,
-        /// Nobody waits for the outcome any more.
+        /// Whether the proposer was already told that the outcome is unknown.
         told: bool,
     },
 }
 
-/// See the module.
+/// The state of the modelled group.
 #[derive(Debug, Default)]
 pub struct Group {
-    /// What was agreed on.
+    /// The committed metadata.
     pub state: Arc<State>,
     pub leader: Option<usize>,
-    /// Since when it is this one.
+    /// When the current leader was elected.
     pub led_since: Time,
-    /// Since when the leader reaches no majority.
+    /// Since when the leader has no quorum.
     alone_since: Option<Time>,
-    /// The leader that each member believes in, with the process that does.
+    /// Each member's process generation and the leader that it knows.
     believed: BTreeMap<usize, (u64, Option<usize>)>,
 }
 
 impl World {
-    /// Whether a member reaches most of the group, itself included.
+    /// Whether a member is connected to a quorum, counting itself.
     fn reaches_majority(&self, at: usize) -> bool {
         let reached = (0..self.swarm.voters()).filter(|other| {
             let place = &self.places[*other];
@@ -81,7 +81,7 @@ impl World {
     fn commit(&mut self, at: usize, life: u64, ticket: u64, commands: Bytes, told: bool) {
         let doubt = self.swarm.doubts && !told && self.rng.u8(..12) == 0;
         if !told && (doubt || !self.reaches_majority(at)) {
-            self.counters.add("proposals of which nothing is known");
+            self.counters.add("proposals with an unknown outcome");
             if self.rng.bool() {
                 let late = Event::Commit {
                     at,
@@ -106,7 +106,7 @@ impl World {
         let answer = Some(self.apply(at, commands));
         if !told {
             let input = Input::Proposed { ticket, answer };
-            // After the state has come there.
+            // Deliver the outcome after the new metadata.
             let delay = self.rng.u64(400..2000);
             self.queue
                 .after(delay, Happens::Control { at, life, input });
@@ -143,18 +143,18 @@ impl World {
                 let was = old.map(|old| old.leader);
                 let is_new = was.is_some_and(|was| was != keepers.leader);
                 let leads = keepers.leader != Keepers::NOBODY;
-                self.counters.add_if("other leaders", is_new && leads);
+                self.counters.add_if("partition leader changes", is_new && leads);
                 self.counters
-                    .add_if("partitions that nobody can lead", is_new && !leads);
+                    .add_if("leaderless partitions", is_new && !leads);
                 let stood_by = old.is_some_and(|old| old.stand_by.contains(&keepers.leader));
                 self.counters
-                    .add_if("leaders who stood by", is_new && stood_by);
+                    .add_if("leaders elected from the ELR", is_new && stood_by);
                 let more = old.is_some_and(|old| old.in_sync.len() < keepers.in_sync.len());
-                self.counters.add_if("replicas that caught up", more);
+                self.counters.add_if("ISR expansions", more);
                 let is_first = keepers.replicas.first() == Some(&keepers.leader);
                 let is_well = was.is_some_and(|was| keepers.in_sync.contains(&was));
                 self.counters
-                    .add_if("leaders that were put back", is_new && is_first && is_well);
+                    .add_if("preferred leader elections", is_new && is_first && is_well);
             }
         }
     }
@@ -182,7 +182,7 @@ impl World {
         for at in 0..self.swarm.voters() {
             let life = self.places[at].life;
             let believes = (life, self.group.leader);
-            // Who is cut off goes on believing what it did.
+            // A partitioned member keeps its stale view.
             if !self.reaches_majority(at) || self.rng.u8(..3) == 0 {
                 continue;
             }
@@ -198,7 +198,7 @@ impl World {
         self.queue.after(pause, Happens::Group(Event::Tick));
     }
 
-    /// Another member leads, if one can.
+    /// Elects a random member that has a quorum.
     pub(super) fn elect(&mut self) {
         let able = (0..self.swarm.voters()).filter(|at| self.reaches_majority(*at));
         let able: Vec<usize> = able.collect();
@@ -207,14 +207,14 @@ impl World {
         }
         let leader = Some(able[self.rng.usize(..able.len())]);
         if leader != self.group.leader {
-            self.counters.add("leaders of the group");
+            self.counters.add("raft leader changes");
             self.group.led_since = self.now();
         }
         self.group.leader = leader;
     }
 }
 
-/// Who keeps what, in words.
+/// Describes the partition states for the trace.
 fn told(state: &State) -> String {
     let topics = state.topics.iter().map(|(name, topic)| {
         let partitions = topic.partitions.iter().map(|keepers| {
@@ -227,7 +227,7 @@ fn told(state: &State) -> String {
             } = keepers;
             format!("{leader} in {epoch} of {in_sync:?} and {stand_by:?}")
         });
-        // The groups' partitions are many.
+        // The offsets topic has many partitions.
         let first: Vec<_> = partitions.take(3).collect();
         format!("{name}: {}", first.join(", "))
     });

@@ -1,17 +1,16 @@
-//! Clusters of a commit log's brokers in one thread: the brokers and controllers that ship (`quorate_commit_log_core`), asked in
-//! Kafka's protocol, each with a disk that loses what was not synced, and faults from a seed. The raft group below them is a model: a
-//! state that changes by one command after the other, whose leaders change, whose members learn late, and which may apply what it
-//! said nothing of.
+//! Deterministic simulation of a CommitLog cluster. It runs the real brokers and controllers (`quorate_commit_log_core`) on one
+//! thread, with Kafka clients, disks that lose unsynced writes, and faults drawn from a seed. The metadata raft group is a model:
+//! its leader changes, its members lag, and it may apply a proposal without responding.
 //!
-//! | module | |
+//! | module | contents |
 //! |---|---|
-//! | `swarm` | which faults this seed has |
-//! | `group`, `process` | the model of the group; a broker with its disk |
-//! | `world` | the event loop; carrying out what brokers and controllers ask for |
-//! | `client` | producers, readers, and a consumer group |
-//! | `nemesis` | who breaks things |
-//! | `oracle` | what must be true |
-//! | `ending` | faults end, progress is demanded, and everything is read again |
+//! | `swarm` | the faults and sizes of a seed |
+//! | `group`, `process` | the raft model; a broker with its disk |
+//! | `world` | the event loop, which executes the effects of brokers and controllers |
+//! | `client` | producers, consumers and an offset committer |
+//! | `nemesis` | fault injection |
+//! | `oracle` | the safety invariants |
+//! | `liveness` | the recovery check after faults end |
 
 mod client;
 mod ending;
@@ -25,6 +24,6 @@ mod swarm;
 mod tests;
 mod world;
 
-/// See [`crate::Simulation`].
+/// The CommitLog [`Simulation`](crate::Simulation).
 #[derive(Debug)]
 pub struct Logs;

@@ -1,4 +1,4 @@
-//! Who breaks things, as far as the swarm allows.
+//! Fault injection, limited to the faults that the swarm enables.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,12 +9,12 @@ use quorate_store::{FileSystem, MemFs};
 use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
 
-/// After so long nothing of an earlier fault is under way.
+/// After this long, no earlier fault has any effect in flight.
 const CALM: Time = ms(1500);
-/// For so long a controller is new.
+/// How long a controller counts as newly elected.
 const NEW: Time = ms(200);
 
-/// A file whose end is damaged, and what it holds since.
+/// A file with a corrupted tail, and its contents after the corruption.
 pub(super) struct Damaged {
     at: usize,
     file: PathBuf,
@@ -38,11 +38,11 @@ impl World {
         self.queue.after(pause, Event::Fault);
         let at = self.victim();
         if waited && self.rng.bool() {
-            // From now on nobody may count on what was on that disk.
+            // From now on nothing may depend on the old disk.
             return self.crash(at);
         }
         if self.swarm.new_disks && self.now() > self.calm_since + CALM && self.is_whole() {
-            // A flipped bit together with a power loss is taken for a torn end: see the log's module.
+            // A bit flip combined with a power loss looks like a torn tail: see the core's `log` module.
             return match self.rng.bool() {
                 true => self.replace_disk(at),
                 false => self.damage(at),
@@ -69,7 +69,7 @@ impl World {
         }
     }
 
-    /// Half of the time a leader, or that of the group: they matter most.
+    /// Picks a broker. Half of the time it is a partition leader or the raft leader.
     fn victim(&mut self) -> usize {
         let topics = self.group.state.topics.values();
         let partitions = topics.flat_map(|topic| &topic.partitions);
@@ -84,20 +84,20 @@ impl World {
 
     fn back_soon(&mut self, at: usize) {
         self.calm_since = self.now();
-        // Often it is back before anybody has missed it.
+        // Often it restarts before it is fenced.
         let most = if self.rng.bool() { 100 } else { 1500 };
         let pause = ms(self.rng.u64(1..most));
         self.queue.after(pause, Event::Start { at });
     }
 
-    /// It has others lead first, unless they take too long.
+    /// A controlled shutdown, cut short by a kill after a random grace period.
     fn tell_to_end(&mut self, at: usize) {
         let (now, life) = (self.now(), self.places[at].life);
         let Some(process) = &mut self.places[at].process else {
             return;
         };
         process.broker.leave(process.clock.at(now));
-        self.counters.add("processes told to end");
+        self.counters.add("controlled shutdowns");
         self.poke(at, now);
         let patience = ms(self.rng.u64(1..400));
         self.queue.after(patience, Event::End { at, life });
@@ -116,12 +116,12 @@ impl World {
         self.back_soon(at);
     }
 
-    /// Always the same one, and not before all that is acknowledged is on two.
+    /// A power loss in a topic without fsync: always on broker 0, and only if `min.insync.replicas` is above 1.
     fn lose_unflushed(&mut self) {
         let mut topics = self.group.state.topics.values();
         if topics.all(|topic| topic.least_in_sync > 1) {
             self.counters
-                .add("power losses where nobody waits for a disk");
+                .add("power losses without fsync");
             self.crash(0);
         }
     }
@@ -170,18 +170,18 @@ impl World {
     fn pause(&mut self, at: usize) {
         self.counters.add("processes stopped for a while");
         let until = self.now() + ms(self.rng.u64(20..900));
-        // What waits for the end of a pause would be overtaken if that were another one.
+        // Extending a pause would reorder the events that wait for its end.
         if self.places[at].paused_until <= self.now() {
             self.places[at].paused_until = until;
         }
     }
 
     fn slow(&mut self, at: usize) {
-        self.counters.add("disks that stood still");
+        self.counters.add("disk stalls");
         self.places[at].slow_until = self.now() + ms(self.rng.u64(20..900));
     }
 
-    /// Whether everybody is there and has everything: what is lost with more than one disk nobody promises.
+    /// Whether all brokers run and all partitions are fully replicated. Only then is the loss of a disk tolerated.
     fn is_whole(&self) -> bool {
         let topics = self.group.state.topics.values();
         let mut partitions = topics.flat_map(|topic| &topic.partitions);
@@ -200,7 +200,7 @@ impl World {
         self.queue.after(ms(1), Event::Start { at });
     }
 
-    /// A bit in a record is not what it was, or its sector cannot be read; the broker sees it when it starts, or when it looks for that.
+    /// Flips a bit in a record or makes its sector unreadable. The broker finds it during recovery or a scrub.
     fn damage(&mut self, at: usize) {
         let disk = self.places[at].disk.clone();
         let files = newest(&disk);
@@ -226,12 +226,12 @@ impl World {
                 file.display()
             )
         });
-        // Until it is repaired nobody may need it.
+        // No other fault until the replica is repaired.
         self.repaired_at = self.now() + CALM;
         self.queue.after(ms(1), Event::Start { at });
     }
 
-    /// Power is lost, and with it the end of a log, though it was synced. One log at a time: with two nobody could know.
+    /// A power loss that also damages the synced tail of a log. Only one log at a time, because two could not be detected.
     fn lose_end(&mut self, at: usize) {
         let disk = self.places[at].disk.clone();
         let files = newest(&disk);
@@ -247,17 +247,17 @@ impl World {
         if self.rng.bool() {
             disk.flip(file, length - lost, self.rng.u8(..8));
         } else if let Ok(mut file) = disk.open(file) {
-            // A disk in memory refuses nothing that nobody has asked it to.
+            // The in-memory disk fails only on request.
             let _ = file.set_len(length - lost).and_then(|()| file.sync());
         }
-        self.counters.add("ends of logs lost with the power");
+        self.counters.add("log tails damaged in a power loss");
         let now = self.now();
         self.trace.event(now, &[10, at as u64, *length], || {
             format!("{} is damaged before byte {length}", file.display())
         });
     }
 
-    /// The same where the group counts on one replica only, if there is such a partition. It must stay out of use, as it is.
+    /// The same for a partition's only leader candidate, if there is one. The log must stay offline and untouched.
     fn lose_only_end(&mut self) -> bool {
         let mut ends = Vec::new();
         for topic in self.group.state.topics.values() {
@@ -278,8 +278,8 @@ impl World {
         let (now, disk, byte) = (self.now(), &self.places[at].disk, length - 1);
         disk.flip(&file, byte, 0);
         self.counters.add(match replicas {
-            1 => "ends damaged of a partition's only replica",
-            _ => "ends damaged of the last replica in sync",
+            1 => "damaged tails of an only replica",
+            _ => "damaged tails of a sole ISR member",
         });
         self.trace.event(now, &[11, at as u64, byte], || {
             format!("{} is damaged at byte {byte}", file.display())
@@ -295,7 +295,7 @@ impl World {
         true
     }
 
-    /// Mends the file, if the broker has left it as it was.
+    /// Repairs the file if the broker has left it untouched.
     pub(super) fn restore(&mut self, damaged: &Damaged) {
         let disk = self.places[damaged.at].disk.clone();
         if content(&disk, &damaged.file) == damaged.content {
@@ -304,9 +304,9 @@ impl World {
         }
     }
 
-    /// A leader dies while its word is on its way that a replica is in sync, and comes back. They do not reach each other any more, so
-    /// that the replica lacks what is written then; soon after the word has come the leader is gone again. True if that happens to this
-    /// word: it comes late, or is lost with the controller that was to hear it.
+    /// Kills and restarts a leader while its ISR expansion is in flight. The joining replica is partitioned from it and misses
+    /// the next writes. Soon after the delayed request arrives, the leader is killed again. Returns true if this message was
+    /// intercepted: it is delayed, or lost in a controller change.
     pub(super) fn is_last_word(&mut self, at: usize, to: usize, envelope: &Envelope) -> bool {
         let now = self.now();
         let may_be = self.swarm.last_words && self.phase == Phase::Faults && at != to;
@@ -317,12 +317,12 @@ impl World {
             return false;
         };
         if now > self.group.led_since + NEW {
-            // One that knew the process before has it lead nothing as soon as another speaks in its place.
+            // A controller that knew the old process would fence it as soon as the new one sends a heartbeat.
             self.elect();
             return true;
         }
         self.counters
-            .add("leaders that died before they were heard");
+            .add("leader crashes during an ISR expansion");
         let (life, late) = (self.places[at].life, ms(self.rng.u64(150..400)));
         self.network.cut_link(at, joins);
         self.network.cut_link(joins, at);
@@ -336,7 +336,7 @@ impl World {
         true
     }
 
-    /// Who is in sync from now on, if that is asked for.
+    /// The replica that this message proposes to add to an ISR.
     fn joins(&self, message: &Message) -> Option<usize> {
         let Message::Ask(ask) = message else {
             return None;
@@ -353,7 +353,7 @@ impl World {
         new.next().map(|one| *one as usize)
     }
 
-    /// Whether the others do not know yet that a disk was replaced.
+    /// Whether a replaced disk has not been registered yet.
     fn waits_for_disk(&mut self) -> bool {
         let brokers = &self.group.state.brokers;
         self.replaced = self.replaced.filter(|(broker, incarnation)| {
@@ -363,8 +363,7 @@ impl World {
         self.replaced.is_some()
     }
 
-    /// Faults end: whatever was broken for a time works again. Only who is stopped goes on when he would have, so that he takes
-    /// everything in as it came.
+    /// Ends all faults. A paused process still resumes at its scheduled time, which keeps its events in order.
     pub(super) fn mend_all(&mut self) {
         self.network.heal();
         for at in 0..self.places.len() {
@@ -380,7 +379,7 @@ fn content(disk: &MemFs, file: &Path) -> Option<Vec<u8>> {
     file.read_at(0, &mut bytes).ok().map(|_| bytes)
 }
 
-/// The last segments of all logs in which there is a record, and how far they are durable.
+/// The last segment of every log, if it has a record, with its durable length.
 fn newest(disk: &MemFs) -> Vec<(PathBuf, u64)> {
     let below = |folder: &Path| {
         let names = disk.list(folder).unwrap_or_default().into_iter();

@@ -1,4 +1,4 @@
-//! What must be true of a log: what the checker demands of real ones, and of a table that the latest value of each key is there.
+//! The safety invariants: the checker's rules for logs, and that compaction keeps the latest value of each key.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,11 @@ use quorate_check::commit_log::{Anomaly, Records, Spot};
 
 use super::client::key_of;
 
-/// See the module.
+/// Checks what the clients observe.
 #[derive(Debug)]
 pub struct Oracle {
     records: Records,
-    /// The latest offset of the group that was acknowledged.
+    /// The group's last acknowledged offset commit.
     pub committed: i64,
 }
 
@@ -26,7 +26,7 @@ impl Oracle {
         }
     }
 
-    /// A producer hears where its records are.
+    /// Records the offsets that a producer got for a batch.
     pub fn acknowledged(&mut self, client: usize, (partition, first): Spot, values: &[u64]) {
         for (offset, value) in (first..).zip(values) {
             hold(
@@ -36,16 +36,16 @@ impl Oracle {
         }
     }
 
-    /// Somebody who has come to `next` reads a record.
+    /// Records a read by a consumer at position `next`.
     pub fn read(&mut self, next: i64, spot: Spot, value: u64) {
         hold(self.records.read(next, spot, value));
-        // All deletions of a key look the same.
+        // All tombstones of a key have the same value, so they are not checked for duplicates.
         if key_of(value) != value {
             hold(self.records.once(spot, value));
         }
     }
 
-    /// Everything was read again that is left of keys; where each was last. A deletion may be gone, with all before it.
+    /// Checks the last offset read for each key after a full scan. A deleted key may be absent.
     pub fn is_latest(&self, partition: i32, read: &BTreeMap<(i32, u64), i64>) {
         let values = self.records.of(partition);
         let known: BTreeMap<_, _> = values
@@ -56,12 +56,12 @@ impl Oracle {
             let is_deleted = found.is_none() && key == value;
             assert!(
                 is_deleted || found >= Some(offset),
-                "latest: {key} of partition {partition} was set at {offset}, and is read at {found:?}"
+                "latest: key {key} of partition {partition} was written at {offset} but last read at {found:?}"
             );
         }
     }
 
-    /// Everything was read again, up to this offset.
+    /// Checks that a full scan, which ended at this offset, covered all acknowledged records.
     pub fn is_all(&self, partition: i32, end: i64) {
         hold(self.records.ends_at((partition, end)));
     }

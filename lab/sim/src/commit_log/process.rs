@@ -1,4 +1,4 @@
-//! A broker's place: its disk, and the process that runs there, if one does.
+//! A simulated node: its disk, and the broker process if one is running.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,38 +11,38 @@ use quorate_store::MemFs;
 use super::swarm::Swarm;
 use crate::queue::Time;
 
-/// When a simulation begins, in milliseconds since the epoch.
+/// The simulation's start time, in milliseconds since the Unix epoch.
 const BEGINNING: Millis = 1_700_000_000_000;
-/// By so much a clock is wrong at most.
+/// The largest clock error.
 const HOUR: Millis = 3_600_000;
 
-/// See the module.
+/// A simulated machine.
 pub struct Place {
     pub disk: MemFs,
-    /// How often its machine has begun.
+    /// Its boot id, raised by each power loss.
     pub machine: u128,
-    /// How many processes it had.
+    /// The process generation, raised by each start.
     pub life: u64,
     pub paused_until: Time,
-    /// Until then its disk stands still.
+    /// The disk stalls until this time.
     pub slow_until: Time,
     pub process: Option<Process>,
 }
 
-/// A process.
+/// A running broker process.
 pub struct Process {
     pub broker: Broker,
     pub controller: Option<Controller>,
-    /// The connections of clients, by their numbers in the world.
+    /// The connection of each simulated client.
     pub clients: BTreeMap<usize, ClientId>,
-    /// A round of flushes is under way.
+    /// Whether a flush round is in flight.
     pub flushes: bool,
     /// When it runs next.
     pub wake_at: Option<Time>,
     pub clock: Clock,
 }
 
-/// A process' wall clock: what it said when the simulation began. A broker reads its machine's once.
+/// A process's wall clock, as its reading at simulation time 0. A broker reads the machine's clock only once.
 #[derive(Clone, Copy)]
 pub struct Clock(Millis);
 

@@ -1,4 +1,4 @@
-//! The simulation as any other.
+//! Connects the CommitLog simulation to the seed runner.
 
 use super::Logs;
 use super::world::simulate;
@@ -6,43 +6,43 @@ use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
-/// What a long run must have reached.
+/// The counters that a long run must reach.
 const DEMANDED: [&str; 35] = [
     "batches acknowledged",
     "batches refused",
     "records read",
     "offsets committed",
     "offsets read",
-    "requests without an answer",
-    "other leaders",
-    "leaders who stood by",
-    "partitions that nobody can lead",
-    "replicas that caught up",
-    "leaders of the group",
-    "proposals of which nothing is known",
+    "request timeouts",
+    "partition leader changes",
+    "leaders elected from the ELR",
+    "leaderless partitions",
+    "ISR expansions",
+    "raft leader changes",
+    "proposals with an unknown outcome",
     "messages lost",
     "messages delivered twice",
     "messages delivered after newer ones",
-    "followers that dropped records",
+    "follower truncations",
     "processes killed",
-    "processes told to end",
+    "controlled shutdowns",
     "machines that lost their power",
     "power losses of all at once",
-    "power losses where nobody waits for a disk",
+    "power losses without fsync",
     "partitions of the network",
     "links cut in one direction only",
     "processes stopped for a while",
-    "disks that stood still",
+    "disk stalls",
     "disks replaced",
     "bits flipped",
     "sectors that cannot be read",
-    "damage found that nobody had read",
-    "ends of logs lost with the power",
-    "ends damaged of a partition's only replica",
-    "ends damaged of the last replica in sync",
+    "corruptions found by scrubbing",
+    "log tails damaged in a power loss",
+    "damaged tails of an only replica",
+    "damaged tails of a sole ISR member",
     "partitions compacted",
-    "leaders that died before they were heard",
-    "leaders that were put back",
+    "leader crashes during an ISR expansion",
+    "preferred leader elections",
 ];
 
 impl Simulation for Logs {

@@ -1,4 +1,4 @@
-//! What a seed's simulation is like: each seed turns a random subset of the faults off.
+//! Swarm testing: each seed enables a random subset of the faults.
 
 use fastrand::Rng;
 
@@ -12,15 +12,15 @@ pub struct Swarm {
     pub brokers: usize,
     /// How many partitions a topic has.
     pub partitions: i32,
-    /// With fewer in sync nothing is acknowledged.
+    /// `min.insync.replicas`.
     pub least_in_sync: i32,
     /// The size of a segment.
     pub segment_bytes: u64,
-    /// A broker that is silent for so long is fenced.
+    /// The broker session timeout.
     pub silence: Time,
-    /// How many clients write.
+    /// The number of producers.
     pub producers: usize,
-    /// How many read.
+    /// The number of consumers.
     pub readers: usize,
     /// How long faults last.
     pub faults_for: Time,
@@ -28,44 +28,44 @@ pub struct Swarm {
     pub fault_every: Time,
     /// The mean time that a client waits between two requests.
     pub think: Time,
-    /// What happens to messages between brokers.
+    /// The rates of lost, duplicated and delayed messages between brokers.
     pub network: Odds,
     /// Links between brokers are cut.
     pub partitioned: bool,
     /// Links are also cut in one direction only.
     pub one_way: bool,
-    /// Processes die; their disks keep all that was written.
+    /// Processes crash; their disks keep all writes.
     pub kills: bool,
-    /// Machines lose their power: what was not synced is gone, or there in part.
+    /// Machines lose power; unsynced writes are lost or torn.
     pub crashes: bool,
-    /// All of them at once.
+    /// All machines lose power at once.
     pub outages: bool,
-    /// Processes are stopped for a while and do not notice.
+    /// Processes are paused.
     pub pauses: bool,
-    /// Disks stand still for a while.
+    /// Disks stall.
     pub slow_disks: bool,
-    /// The group's leader changes without need.
+    /// The raft leader changes spontaneously.
     pub leaders: bool,
-    /// The group does not say what became of a proposal, and applies it later or never.
+    /// Proposals have unknown outcomes: they are applied late or never.
     pub doubts: bool,
-    /// A broker comes back with an empty disk, while all others are well.
+    /// A broker restarts with an empty disk while all others are healthy.
     pub new_disks: bool,
-    /// With the power goes the end of a log that was synced.
+    /// A power loss also damages a synced log tail.
     pub damaged_ends: bool,
-    /// The same where nobody else has it; later somebody puts the file back.
+    /// The same on the only leader candidate. The file is repaired later.
     pub damaged_alone: bool,
-    /// Records have keys, and of each only the latest is kept.
+    /// The topic is compacted.
     pub compacts: bool,
-    /// Leaders die while it is on its way who is in sync.
+    /// Leaders crash while an ISR expansion is in flight.
     pub last_words: bool,
-    /// Nobody waits for a disk. Then only one machine ever loses its power, and no word is broken.
+    /// The topic acknowledges without fsync. Only one machine ever loses power then, so no acknowledged record is lost.
     pub is_unflushed: bool,
-    /// Each process begins with a clock that is up to an hour ahead or behind.
+    /// Each process starts with a clock that is off by up to an hour.
     pub wrong_clocks: bool,
 }
 
 impl Swarm {
-    /// How many members the group has: the first brokers.
+    /// The number of raft voters, which are the first brokers.
     pub fn voters(&self) -> usize {
         match self.brokers {
             ..3 => 1,
@@ -74,13 +74,13 @@ impl Swarm {
         }
     }
 
-    /// Draws one.
+    /// Draws a random configuration.
     pub fn draw(rng: &mut Rng) -> Self {
         let brokers = [1, 2, 3, 3, 3, 4, 5][rng.usize(..7)];
         let new_disks = brokers > 2 && rng.u8(..4) == 0;
         let mut some = || rng.bool();
         let (kills, crashes, leaders) = (some(), some(), some());
-        // While a disk is replaced nobody else may be taken for dead, nor be dropped by a word from before.
+        // While a disk is replaced, no other broker may be fenced or removed from an ISR by a delayed request.
         let mut more = || !new_disks && some();
         let (partitioned, one_way, pauses) = (more(), more(), more());
         let (slow_disks, doubts, outages) = (more(), more(), more() && more());
@@ -90,7 +90,7 @@ impl Swarm {
             repeat: odds(60),
             delay: if new_disks { 0 } else { odds(30) },
         };
-        // Drawn aside: all other seeds stay as they were.
+        // Drawn from a clone of the generator, so that the other draws of each seed are unchanged.
         let aside = rng.clone().u8(..12);
         let damaged_ends = brokers > 2 && !new_disks && aside < 4;
         let compacts = aside.is_multiple_of(4);

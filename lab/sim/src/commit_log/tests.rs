@@ -1,9 +1,11 @@
+//! A smoke test of the CommitLog simulation.
+
 use std::time::Duration;
 
 use super::*;
 use crate::run_seeds;
 
-/// A few seeds in every test run; the thousands are `quorate-sim logs`.
+/// Runs a few seeds in every test run. `quorate-sim logs` runs thousands.
 #[test]
 fn some_seeds_hold() {
     let report = run_seeds::<Logs>(0..40, 2, Duration::MAX, &|_| ());

@@ -1,4 +1,4 @@
-//! One simulation: the event loop, and how brokers run.
+//! The simulation's event loop, which drives the brokers, controllers and disks.
 
 use bytes::Bytes;
 use fastrand::Rng;
@@ -18,13 +18,13 @@ use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
 use crate::trace::{Trace, fingerprint};
 
-/// Runs one simulation to its end. Panics when a property does not hold; `print` says everything that happens.
+/// Runs one seed and panics if an invariant is violated. `print` traces every event.
 pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     let mut world = World::new(seed, print);
     world.begin();
     while world.phase != Phase::Over {
         let Some(event) = world.queue.next() else {
-            panic!("liveness: nothing will ever happen again")
+            panic!("liveness: the event queue is empty")
         };
         world.take(event);
     }
@@ -35,19 +35,19 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
     }
 }
 
-/// What happens. `life` is the process that it happens to: it is past when that has ended.
+/// A simulation event. One with a process generation is dropped if that process has exited.
 pub(super) enum Event {
-    /// A process does what is due.
+    /// A process runs its timers.
     Wake { at: usize, life: u64 },
-    /// A message comes.
+    /// An inter-broker message arrives.
     Deliver { at: usize, envelope: Envelope },
-    /// A controller hears from the group.
+    /// A controller gets an input from the metadata group.
     Control { at: usize, life: u64, input: Input },
-    /// Something happens in the group: see there.
+    /// An event in the metadata group.
     Group(super::group::Event),
-    /// A round of flushes begins.
+    /// A flush round starts.
     Flush { at: usize, life: u64 },
-    /// It is over.
+    /// A flush round completes.
     Flushed {
         at: usize,
         life: u64,
@@ -55,48 +55,48 @@ pub(super) enum Event {
     },
     /// A process starts.
     Start { at: usize },
-    /// One that was told to end does.
+    /// A process is killed and later restarted.
     End { at: usize, life: u64 },
-    /// A client does something.
+    /// A client sends its next request.
     Client { client: usize },
-    /// A client's request comes to a broker.
+    /// A request arrives at a broker.
     Request {
         client: usize,
         number: u64,
         at: usize,
         frame: Bytes,
     },
-    /// A client is answered.
+    /// A response arrives at a client.
     Answer {
         client: usize,
         frame: Bytes,
-        /// By who leads the group's partition, whether he knows it or not.
+        /// Whether the sender led the group's offsets partition according to the committed metadata.
         is_leader: bool,
     },
-    /// A client has waited long enough.
+    /// A client's request times out.
     GiveUp { client: usize, number: u64 },
-    /// A fault happens.
+    /// The next fault is injected.
     Fault,
-    /// A file that was damaged is put back.
+    /// A corrupted file is repaired.
     Restore(Damaged),
-    /// The network's cuts are mended.
+    /// Network partitions heal.
     Mend,
     /// Faults end.
     EndOfFaults,
-    /// Whether all is well is looked at.
+    /// Liveness is checked.
     Check,
 }
 
-/// How far the simulation is.
+/// The phase of a simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
-    /// Anything may fail.
+    /// Faults are injected.
     Faults,
-    /// Nothing fails any more; clients go on.
+    /// Faults have ended, and clients continue.
     Healing,
-    /// Nobody writes any more, and everything is read again.
+    /// Producers stop, and consumers read everything again.
     Draining,
-    /// All that was demanded has come.
+    /// All liveness conditions are met.
     Over,
 }
 
@@ -109,16 +109,16 @@ pub(super) struct World {
     pub group: Group,
     pub clients: Vec<Client>,
     pub oracle: Oracle,
-    /// The broker whose disk was replaced last, and the disk's incarnation before.
+    /// The broker whose disk was last replaced, and the old incarnation.
     pub replaced: Option<(i32, i64)>,
-    /// Nothing else is broken until then.
+    /// No new fault is injected before this time.
     pub repaired_at: Time,
-    /// Since when no process has died.
+    /// When a process last crashed.
     pub calm_since: Time,
     pub counters: Counters,
     pub trace: Trace,
     pub phase: Phase,
-    /// Since when it comes no nearer to its end.
+    /// When the phase started or last made progress.
     pub phase_since: Time,
 }
 
@@ -151,7 +151,7 @@ impl World {
         self.trace
             .event(0, &[fingerprint(swarm.as_bytes())], || swarm);
         for at in 0..self.places.len() {
-            // Those that the group does not need may come when there are topics already.
+            // Non-voters may start after topics exist.
             let is_late = at >= self.swarm.voters() && self.rng.bool();
             let delay = ms(self.rng.u64(..if is_late { 1500 } else { 20 }));
             self.queue.at(delay, Event::Start { at });
@@ -160,7 +160,7 @@ impl World {
         for client in 0..self.clients.len() {
             self.queue.at(ms(400), Event::Client { client });
         }
-        // The first leaders appear without faults, so that there is something to lose.
+        // The first leaders are elected without faults, so that there is data to lose.
         self.queue.at(ms(700), Event::Fault);
         let end = ms(700) + self.swarm.faults_for;
         self.queue.at(end, Event::EndOfFaults);
@@ -212,7 +212,7 @@ impl World {
         }
     }
 
-    /// A process that is stopped takes everything in later, in the same order.
+    /// A paused process handles its events later, in the same order.
     fn paused(&self, event: &Event) -> Option<Time> {
         let (Event::Wake { at, .. }
         | Event::Deliver { at, .. }
@@ -242,7 +242,7 @@ impl World {
         self.poke(at, now);
     }
 
-    /// A process dies.
+    /// Kills a process.
     pub fn kill(&mut self, at: usize) {
         let now = self.now();
         self.places[at].paused_until = 0;
@@ -252,7 +252,7 @@ impl World {
         }
     }
 
-    /// Lets a process run at a time, or earlier if it was to run earlier.
+    /// Schedules a wake-up, unless an earlier one is pending.
     pub fn poke(&mut self, at: usize, time: Time) {
         let place = &mut self.places[at];
         let Some(process) = &mut place.process else {
@@ -282,7 +282,7 @@ impl World {
         }
         let has_found = scrub(&mut process.broker, process.clock.at(now));
         self.counters
-            .add_if("damage found that nobody had read", has_found);
+            .add_if("corruptions found by scrubbing", has_found);
         let next = process.broker.tick(process.clock.at(now));
         let rest = (next - process.clock.at(now)).max(1) as u64;
         let controller = process.controller.as_ref();
@@ -298,7 +298,7 @@ impl World {
         );
     }
 
-    /// What a broker has to say leaves, and what it has to write is written.
+    /// Sends a broker's pending messages and responses, and schedules its flush.
     pub fn release(&mut self, at: usize) {
         let now = self.now();
         let life = self.places[at].life;
@@ -382,9 +382,9 @@ impl World {
         if let Message::Feed(feed) = &envelope.message {
             for piece in &feed.pieces {
                 self.counters.add(match piece.step {
-                    Step::Append(_) => "pieces of a log sent",
-                    Step::Cut(_) => "followers that dropped records",
-                    Step::BeginAnew(_) => "followers that began anew",
+                    Step::Append(_) => "replica appends sent",
+                    Step::Cut(_) => "follower truncations",
+                    Step::BeginAnew(_) => "full follower truncations",
                 });
             }
         }
@@ -424,7 +424,7 @@ impl World {
         self.release(at);
     }
 
-    /// Gives a controller something to take in.
+    /// Passes an input to a controller and executes the effects.
     pub fn control(&mut self, at: usize, input: Input) {
         let now = self.now();
         let Some(process) = &mut self.places[at].process else {
@@ -450,7 +450,7 @@ impl World {
         self.release(at);
     }
 
-    /// Whether a broker leads the partition that keeps the group's offsets.
+    /// Whether a broker leads the group's offsets partition.
     fn leads_group(&self, at: usize) -> bool {
         let topic = self.group.state.topics.get("__consumer_offsets");
         let keepers = topic.and_then(|topic| topic.partitions.get(super::client::HOME));
@@ -458,7 +458,7 @@ impl World {
     }
 }
 
-/// Removes what was superseded in a partition, if there is one in which that is much.
+/// Compacts the next partition that needs it. Returns whether there was one.
 fn clean(broker: &mut Broker, now: Millis) -> bool {
     let Some((id, clean)) = broker.begin_clean(now) else {
         return false;
@@ -471,7 +471,7 @@ fn clean(broker: &mut Broker, now: Millis) -> bool {
     true
 }
 
-/// Verifies what the broker wants verified now; whether it is damaged.
+/// Runs one scrub step. Returns whether it found corruption.
 fn scrub(broker: &mut Broker, now: Millis) -> bool {
     let Some((id, mut scrub)) = broker.begin_scrub(now) else {
         return false;
@@ -480,7 +480,7 @@ fn scrub(broker: &mut Broker, now: Millis) -> bool {
     broker.end_scrub(id, &scrub, now).is_some()
 }
 
-/// In words, without what is long.
+/// A short description for the trace.
 fn brief(message: &Message) -> String {
     match message {
         Message::State(state) => format!("state {}", state.version),

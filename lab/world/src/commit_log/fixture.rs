@@ -97,7 +97,7 @@ fn produce(brokers: &str, topic: &str, codec: &str, lines: &str) -> Result<()> {
         .context("cannot run kcat")?;
     kcat.stdin
         .take()
-        .context("its input")?
+        .context("kcat has no stdin")?
         .write_all(lines.as_bytes())?;
     ensure!(kcat.wait()?.success(), "kcat cannot write to {topic}");
     Ok(())
@@ -117,7 +117,7 @@ fn read(up: &Up, case: &Case) -> Result<Value> {
     let partitions = group
         .filter_map(|group| group["partitions"].as_array().cloned())
         .next();
-    let partitions = partitions.context("no broker knows the group")?;
+    let partitions = partitions.context("no broker describes the group")?;
     let offsets = partitions
         .iter()
         .map(|it| (it["partition"].to_string(), it["next"].clone()));

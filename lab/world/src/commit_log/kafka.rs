@@ -1,4 +1,4 @@
-//! Kafka itself, which Maven brings: its programs, and brokers of it.
+//! Apache Kafka, fetched with Maven: its command-line tools, and real brokers for comparison.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -9,24 +9,24 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 const DEADLINE: Duration = Duration::from_secs(300);
-/// Any will do.
+/// An arbitrary cluster id.
 const CLUSTER: &str = "cXVvcmF0ZS1iZW5jaC0wMQ";
 
-/// Kafka's programs.
+/// A local copy of Apache Kafka.
 #[derive(Debug)]
 pub struct Kafka {
-    /// The folder of their libraries.
+    /// The directory of its jars.
     pub libraries: PathBuf,
 }
 
 impl Kafka {
-    /// Which.
+    /// The Kafka version.
     pub const VERSION: &str = "4.4.0";
 
-    /// Gets them, if they are not there.
+    /// Downloads Kafka unless it is cached.
     ///
     /// # Errors
-    /// Maven is missing, or cannot get them.
+    /// Maven is missing, or the download fails.
     pub fn get() -> Result<Self> {
         let version = Self::VERSION;
         let folder = crate::command::cache()?.join(format!("tools/kafka-{version}"));
@@ -64,18 +64,18 @@ impl Kafka {
         java
     }
 
-    /// Runs one of them; what it printed.
+    /// Runs a Java main class and returns its stdout.
     ///
     /// # Errors
-    /// It failed.
+    /// It cannot start, or exits with an error.
     pub fn run(&self, class: &str, arguments: &[&str]) -> Result<String> {
         said(class, self.java(class, arguments))
     }
 
-    /// Starts so many brokers, with the heap that Kafka's script gives them, and as many partitions for a new topic as ours.
+    /// Starts Kafka brokers with the heap size of Kafka's start script and CommitLog's default partition count.
     ///
     /// # Errors
-    /// They do not serve.
+    /// They do not start serving.
     pub fn start(&self, folder: &Path, brokers: usize) -> Result<Brokers> {
         let host = |number: usize| format!("127.0.78.{}", 10 + number);
         let voters = (0..brokers).map(|number| format!("{number}@{}:9093", host(number)));
@@ -112,21 +112,21 @@ fn said(name: &str, mut command: Command) -> Result<String> {
     Ok(said)
 }
 
-/// Processes that speak Kafka's protocol, and end with this.
+/// Running Kafka-protocol broker processes, killed on drop.
 #[derive(Debug, Default)]
 pub struct Brokers {
-    /// Where clients find one of them.
+    /// A bootstrap address.
     pub address: String,
-    /// From the start until each had answered a client.
+    /// The time from launch until every broker had responded.
     pub started_in: Duration,
     processes: Vec<Child>,
 }
 
 impl Brokers {
-    /// Starts these, each of which listens at its address.
+    /// Starts these commands, each of which listens at its address.
     ///
     /// # Errors
-    /// They do not serve.
+    /// They do not start serving.
     pub fn start(commands: Vec<(String, Command)>) -> Result<Self> {
         let (begun, mut brokers, mut addresses) = (Instant::now(), Self::default(), Vec::new());
         for (address, mut command) in commands {
@@ -147,7 +147,7 @@ impl Brokers {
         Ok(brokers)
     }
 
-    /// Their processes.
+    /// The process ids.
     pub fn pids(&self) -> Vec<i32> {
         let processes = self.processes.iter();
         processes.map(|one| one.id().cast_signed()).collect()
@@ -163,7 +163,7 @@ impl Drop for Brokers {
     }
 }
 
-/// Asks what is spoken there: a port may be open long before anybody answers.
+/// Sends ApiVersions, because a port may be open long before the broker responds.
 fn greet(address: &str) -> std::io::Result<()> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(DEADLINE))?;

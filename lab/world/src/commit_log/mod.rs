@@ -1,4 +1,5 @@
-//! Clients of a CommitLog that others wrote (kcat), and their judge: of rising numbers each is there, once and in order.
+//! The CommitLog test workload: kcat produces and consumes increasing numbers, and a checker verifies that each is stored exactly
+//! once and in order.
 
 pub(crate) mod fixture;
 mod kafka;
@@ -23,16 +24,16 @@ use crate::{AtWork, Workload};
 
 pub use kafka::{Brokers, Kafka};
 
-/// What it writes to, in the first partition.
+/// The workload's topic. Only partition 0 is used.
 pub const TOPIC: &str = "numbers";
-/// How the client behaves.
+/// The workload's settings.
 #[derive(Clone, Debug)]
 pub struct Numbers {
-    /// How long it rests between hundreds of records.
+    /// The pause after every 100 records.
     pub rest: Duration,
-    /// Whom it asks for names; without it, whomever the machine asks.
+    /// The DNS server; `None` uses the system resolver.
     pub nameserver: Option<IpAddr>,
-    /// How often is asked how many records there are.
+    /// How often the high watermark is polled.
     pub looks_every: Duration,
 }
 
@@ -47,7 +48,7 @@ impl Default for Numbers {
     }
 }
 
-/// The client at work.
+/// The running workload.
 struct Written {
     writer: Writer,
     witness: Witness,
@@ -75,10 +76,10 @@ impl Workload for Numbers {
         let looks = std::thread::spawn(move || {
             while !until.load(Ordering::Relaxed) {
                 let whom = whom.lock().unwrap_or_else(PoisonError::into_inner).clone();
-                // Without an answer there may be more, and nobody knows.
+                // A failed poll says nothing about progress.
                 if let Ok(end) = end(&whom, nameserver) {
                     told.count(end, 0);
-                    // The judge misses one that never began.
+                    // The final check fails if the consumer never started.
                     let _ = follower.follow(&whom, nameserver);
                 }
                 std::thread::sleep(looks_every);
@@ -98,7 +99,7 @@ impl Workload for Numbers {
 }
 
 impl AtWork for Written {
-    /// The writer hears of brokers from brokers.
+    /// Only the poller and the consumer need them: the producer discovers brokers through metadata.
     fn set_endpoints(&self, endpoints: Vec<String>) {
         if let Ok(now) = addresses(&endpoints) {
             *self
@@ -134,7 +135,7 @@ impl AtWork for Written {
     }
 }
 
-/// A test that failed leaves nobody who asks.
+/// Stops the poller and the consumer if a test fails.
 impl Drop for Written {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
@@ -142,14 +143,14 @@ impl Drop for Written {
     }
 }
 
-/// How kcat is told of brokers.
+/// The bootstrap list for kcat.
 fn addresses(endpoints: &[String]) -> Result<String> {
     let addresses = endpoints.iter().map(|one| one.strip_prefix("kafka://"));
     let addresses = addresses.collect::<Option<Vec<_>>>();
-    Ok(addresses.context("URLs of Kafka's")?.join(","))
+    Ok(addresses.context("expected kafka:// URLs")?.join(","))
 }
 
-/// How many records are acknowledged.
+/// The high watermark, which is the number of acknowledged records.
 fn end(addresses: &str, nameserver: Option<IpAddr>) -> Result<u64> {
     let mut asked: Command = program("kcat", nameserver);
     asked.args([

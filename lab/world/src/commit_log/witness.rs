@@ -1,4 +1,4 @@
-//! What a producer hears and a consumer reads while faults go on, told to the checker.
+//! Feeds the producer's acknowledgements and a live consumer's reads to the log checker while faults are injected.
 
 use std::io::{BufRead, BufReader, Read};
 use std::net::IpAddr;
@@ -11,21 +11,21 @@ use quorate_check::commit_log::{Anomaly, Records};
 use super::TOPIC;
 use crate::names::program;
 
-/// How kcat tells of a record that was acknowledged; its offset follows.
+/// The prefix of kcat's delivery report. The offset follows it.
 const DELIVERED: &str = "% Message delivered to partition 0 (offset ";
 
-/// See the module.
+/// A shared handle to the checker.
 #[derive(Clone, Default)]
 pub struct Witness(Arc<Mutex<Seen>>);
 
 #[derive(Default)]
 struct Seen {
     records: Records,
-    /// The first thing that cannot be.
+    /// The first anomaly found.
     anomaly: Option<Anomaly>,
-    /// Of so many records the producer has heard where they are.
+    /// The number of acknowledgements that had an offset.
     placed: u64,
-    /// The consumer, and how far it has come.
+    /// The live consumer and its position.
     follower: Option<Child>,
     followed: i64,
 }
@@ -37,7 +37,7 @@ impl Seen {
 }
 
 impl Witness {
-    /// Listens to a producer of rising numbers until it ends.
+    /// Reads the producer's delivery reports until it exits.
     pub fn listen(&self, producer: impl Read) {
         let mut values = 0..;
         for line in lines(producer) {
@@ -48,7 +48,7 @@ impl Witness {
                 eprintln!("{line}");
                 continue;
             };
-            // Of what is acknowledged by a later batch it has no offset.
+            // A record that is acknowledged implicitly by a later batch has no offset.
             let offset = told
                 .split_once(')')
                 .and_then(|(offset, _)| offset.parse().ok());
@@ -61,7 +61,7 @@ impl Witness {
         }
     }
 
-    /// Has a consumer read what comes, unless one does. kcat gives up if nobody answers its first question.
+    /// Starts the live consumer unless it is running. kcat exits if its first request gets no response.
     pub fn follow(&self, addresses: &str, nameserver: Option<IpAddr>) -> Result<()> {
         let mut seen = self.seen();
         if seen.follower.is_some() {
@@ -70,7 +70,7 @@ impl Witness {
         let mut child = reader(addresses, nameserver, seen.followed)
             .arg("-E")
             .spawn()?;
-        let output = child.stdout.take().context("its output")?;
+        let output = child.stdout.take().context("kcat has no stdout")?;
         seen.follower = Some(child);
         let witness = self.clone();
         std::thread::spawn(move || {
@@ -85,7 +85,7 @@ impl Witness {
         Ok(())
     }
 
-    /// Ends the consumer.
+    /// Stops the live consumer.
     pub fn dismiss(&self) {
         let follower = self.seen().follower.take();
         if let Some(mut child) = follower {
@@ -94,7 +94,7 @@ impl Witness {
         }
     }
 
-    /// Reads everything once more, and holds it against all that was seen: so many numbers were written. The verdict in words.
+    /// Reads the whole topic and checks it against all observations and the number of records written. Returns a summary.
     pub fn judge(
         &self,
         addresses: &str,
@@ -106,13 +106,13 @@ impl Witness {
         seen.anomaly.map_or(Ok(()), Err)?;
         let mut reader = reader(addresses, nameserver, 0).arg("-e").spawn()?;
         let mut next = 0;
-        for line in lines(reader.stdout.take().context("its output")?) {
+        for line in lines(reader.stdout.take().context("kcat has no stdout")?) {
             let (offset, value) = record(&line);
             seen.records.read(next, (0, offset), value)?;
             seen.records.once((0, offset), value)?;
             ensure!(
                 value == next as u64,
-                "{line} is read in the place of {next}"
+                "read {line}, expected the value {next}"
             );
             next += 1;
         }
@@ -126,10 +126,10 @@ impl Witness {
         let (placed, followed) = (seen.placed, seen.followed);
         ensure!(
             placed > 0 && followed > 0,
-            "{placed} offsets were heard of, and {followed} read meanwhile"
+            "too few observations: {placed} acknowledged offsets and {followed} live reads"
         );
         Ok(format!(
-            "all {written} records are there, once and in order: {placed} where their producer heard, {followed} as a consumer read them meanwhile"
+            "all {written} records are there, once and in order: {placed} checked against acknowledged offsets, {followed} against a live consumer"
         ))
     }
 
@@ -147,7 +147,7 @@ fn reader(addresses: &str, nameserver: Option<IpAddr>, from: i64) -> Command {
     kcat
 }
 
-/// Whole ones: a program that is killed may leave half of one.
+/// Yields only complete lines, because a killed process may leave a partial one.
 fn lines(output: impl Read) -> impl Iterator<Item = String> {
     let mut output = BufReader::new(output);
     std::iter::from_fn(move || {
@@ -157,7 +157,7 @@ fn lines(output: impl Read) -> impl Iterator<Item = String> {
     })
 }
 
-/// Offset and value; what is no record is one that nobody has written.
+/// Parses offset and value. A malformed line becomes a record that was never written.
 fn record(line: &str) -> (i64, u64) {
     let (offset, value) = line.split_once(' ').unwrap_or_default();
     (

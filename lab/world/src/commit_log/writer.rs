@@ -1,4 +1,4 @@
-//! A producer that others wrote, and what it is given to write.
+//! The workload's producer: kcat, fed with increasing numbers.
 
 use std::io::{BufWriter, Write};
 use std::net::IpAddr;
@@ -14,22 +14,22 @@ use super::TOPIC;
 use super::witness::Witness;
 use crate::names::program;
 
-/// So many records wait for their acknowledgement at most: as fast as the broker takes them, it gets more.
+/// Limit on unacknowledged records, which gives backpressure.
 const IN_FLIGHT: &str = "queue.buffering.max.messages=1000";
-/// A broker that was cut off says nothing any more: what was sent to it is sent to the next.
+/// Short timeouts, so that requests to a partitioned broker are retried on the new leader.
 const PATIENCE: [&str; 6] = [
     "-X",
     "socket.timeout.ms=3000",
     "-X",
     "request.timeout.ms=2000",
-    // The name of a pod that was replaced leads to its old address for a moment, where nobody refuses.
+    // A replaced pod's name briefly resolves to its old address, where connections hang.
     "-X",
     "socket.connection.setup.timeout.ms=3000",
 ];
-/// So many it writes before it rests.
+/// Records between pauses.
 const AT_A_TIME: u64 = 100;
 
-/// kcat, which writes rising numbers all the time and tries again what nobody acknowledged, each record once.
+/// An idempotent kcat producer that writes increasing numbers and retries until each is acknowledged.
 pub struct Writer {
     child: Child,
     numbers: Option<JoinHandle<std::io::Result<u64>>>,
@@ -53,8 +53,8 @@ impl Writer {
             .stderr(Stdio::piped())
             .spawn()
             .context("please install kcat")?;
-        let input = child.stdin.take().context("its input")?;
-        let told = child.stderr.take().context("what it tells")?;
+        let input = child.stdin.take().context("kcat has no stdin")?;
+        let told = child.stderr.take().context("kcat has no stderr")?;
         let over = Arc::<AtomicBool>::default();
         let until = Arc::clone(&over);
         Ok(Self {
@@ -65,7 +65,7 @@ impl Writer {
         })
     }
 
-    /// Ends it; answers how many records were written, all of which are acknowledged.
+    /// Stops the producer and returns the number of records written. All of them are acknowledged.
     pub fn finish(&mut self) -> Result<u64> {
         self.over.store(true, Ordering::Relaxed);
         let numbers = self.numbers.take().and_then(|numbers| numbers.join().ok());
@@ -78,7 +78,7 @@ impl Writer {
     }
 }
 
-/// A test that failed leaves nobody who writes.
+/// Stops the producer if a test fails.
 impl Drop for Writer {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);

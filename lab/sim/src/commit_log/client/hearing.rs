@@ -1,4 +1,4 @@
-//! What clients make of answers, and what must be true of these.
+//! How simulated clients handle responses, and the invariants that responses must satisfy.
 
 use bytes::Bytes;
 use quorate_kafka::apis::*;
@@ -30,7 +30,7 @@ impl World {
         };
         let now = self.queue.now();
         self.trace.event(now, &[7, client as u64, at as u64], || {
-            format!("client {client} hears of {at}: {question:?}")
+            format!("client {client} <- {at}: response to {question:?}")
         });
         match question {
             Question::Leaders => self.clients[client].learn(read::<MetadataRequest>(frame, 9)),
@@ -85,7 +85,7 @@ impl World {
             assert!(!is_lost.contains(&error), "producers: {error:?}");
             self.counters.add("batches refused");
             state.doubts = true;
-            // Nobody knows whether it is there.
+            // The outcome is unknown, so only an idempotent producer retries.
             batch.take_if(|_| !*is_idempotent);
             return;
         }
@@ -99,7 +99,7 @@ impl World {
     }
 
     fn fetched(&mut self, client: usize, at: usize, partition: i32, answer: FetchAnswer) {
-        // Who was deposed and does not know it yet tells what was.
+        // A deposed leader that does not know it yet may serve stale data.
         let topic = self.group.state.topics.get(TOPIC);
         let keepers = topic.and_then(|topic| topic.partitions.get(partition as usize));
         let leads = keepers.is_some_and(|keepers| keepers.leader == at as i32);
@@ -114,7 +114,7 @@ impl World {
             );
             let is_newer = error == ErrorCode::UNKNOWN_LEADER_EPOCH;
             self.counters
-                .add_if("readers who knew a newer leader", is_newer);
+                .add_if("fetches with a newer leader epoch", is_newer);
             state.doubts = true;
             return;
         }
@@ -129,11 +129,11 @@ impl World {
         };
         let mark = marks.entry(partition).or_default();
         let told = answer.high_watermark;
-        // A new leader may not know it yet.
+        // A new leader may not have a high watermark yet.
         let is_known = told != -1;
         assert!(
             told >= *mark || !is_known,
-            "high watermark: {told} of partition {partition}, and it was {mark}"
+            "high watermark: {told} in partition {partition} is below the earlier {mark}"
         );
         *mark = told.max(*mark);
         let position = positions.entry(partition).or_default();
@@ -141,14 +141,14 @@ impl World {
         let has_ended = rest.is_empty();
         while let Ok(batch) = Batch::first(&rest) {
             for record in batch.records().map_while(Result::ok) {
-                // A batch may begin before what was asked for.
+                // A batch may start before the fetch offset.
                 if record.offset < *position {
                     continue;
                 }
                 let offset = record.offset;
                 assert!(
                     offset < told || !is_known,
-                    "high watermark: {offset} is read, and it is {told}"
+                    "high watermark: offset {offset} was read, but it is {told}"
                 );
                 let text = std::str::from_utf8(record.value.or(record.key).unwrap_or_default());
                 let value = text.ok().and_then(|text| text.parse().ok()).unwrap_or(0);
@@ -164,7 +164,7 @@ impl World {
             rest = rest.slice(length..);
         }
         if ends && !has_ended {
-            // A long log takes long to read.
+            // Reading a long log is progress, so restart the liveness timer.
             self.phase_since = self.queue.now();
         }
         if ends && state.asked_in_peace && leads && *position == told {
@@ -196,10 +196,10 @@ impl World {
             return;
         }
         let offset = answer.topics[0].partitions[0].offset;
-        // Who was deposed and does not know it yet tells what was.
+        // A deposed coordinator that does not know it yet may serve a stale offset.
         assert!(
             !is_leader || offset.max(0) >= floor,
-            "offsets: the group is told {offset}, and {floor} was acknowledged"
+            "offsets: OffsetFetch returned {offset}, but {floor} was committed"
         );
         self.counters.add("offsets read");
         state.is_done = is_leader && self.phase >= Phase::Draining;

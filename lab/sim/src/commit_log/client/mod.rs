@@ -1,5 +1,5 @@
-//! Clients, who speak Kafka's protocol as those do that others wrote: one request at a time, to the leader that they know, in the
-//! epoch that they know. Who hears that this is wrong, or nothing, asks anybody who leads.
+//! Simulated Kafka clients. Like real ones, each sends one request at a time to the leader and epoch that it knows, and refreshes
+//! its metadata from any broker after an error or a timeout.
 
 mod hearing;
 mod keys;
@@ -21,10 +21,10 @@ use crate::queue::{Time, ms};
 
 const TOPIC: &str = "t";
 const GROUP: &str = "g";
-/// The partition that keeps the offsets of this group.
+/// The `__consumer_offsets` partition of the group.
 pub const HOME: usize = 7;
 
-/// What a client has asked.
+/// The kind of a client's request.
 #[derive(Clone, Copy, Debug)]
 enum Question {
     Leaders,
@@ -33,28 +33,28 @@ enum Question {
     Fetch(i32),
     Coordinator,
     Commit(i64),
-    /// How far the group is: this far at least.
+    /// An OffsetFetch, with the lowest offset that it may return.
     Committed(i64),
 }
 
-/// What a client is there for.
+/// A client's role and its state.
 #[derive(Debug)]
 enum Role {
     Writer {
-        /// Writes that come twice are there once.
+        /// Whether it is an idempotent producer.
         is_idempotent: bool,
         producer: Option<i64>,
         sequences: BTreeMap<i32, i32>,
-        /// Partition and values: what is not acknowledged is sent again.
+        /// The partition and values of the unacknowledged batch.
         batch: Option<(i32, Vec<u64>)>,
     },
     Reader {
         positions: BTreeMap<i32, i64>,
-        /// The high watermarks that it was told.
+        /// The highest high watermark seen per partition.
         marks: BTreeMap<i32, i64>,
         /// The partitions that it has read to the end.
         ended: BTreeSet<i32>,
-        /// Where it read each key of a partition last.
+        /// The last offset read for each partition and key.
         latest: BTreeMap<(i32, u64), i64>,
     },
     Member {
@@ -63,27 +63,27 @@ enum Role {
     },
 }
 
-/// See the module.
+/// A simulated client.
 #[derive(Debug)]
 pub struct Client {
     role: Role,
     number: u64,
-    /// Number, broker, question.
+    /// The in-flight request: correlation id, broker and kind.
     asked: Option<(u64, usize, Question)>,
     /// Leader and epoch of each partition.
     leaders: BTreeMap<i32, (i32, i32)>,
     doubts: bool,
-    /// Its records have keys: see [`key_of`].
+    /// Whether its records have keys: see [`key_of`].
     has_keys: bool,
-    /// The partitions that have taken something of it.
+    /// The partitions that have acknowledged one of its batches.
     pub served: BTreeSet<i32>,
-    /// All that anybody wrote was acknowledged when it asked: the answer tells of all of it.
+    /// Whether all producers had finished when the request was sent, so that the response covers all records.
     asked_in_peace: bool,
     is_done: bool,
 }
 
 impl Client {
-    /// Those of a simulation.
+    /// Creates the clients of a simulation.
     pub fn all(swarm: &Swarm) -> Vec<Self> {
         let writers = (0..swarm.producers).map(|number| Role::Writer {
             is_idempotent: number != 1,
@@ -116,12 +116,12 @@ impl Client {
         roles.map(client).collect()
     }
 
-    /// Whether it has nothing left to do in the end.
+    /// Whether it has finished its work in the final phase.
     pub fn is_done(&self) -> bool {
         self.is_done
     }
 
-    /// Readers read everything once more.
+    /// Rewinds a consumer to offset 0.
     pub fn begin_again(&mut self) {
         if let Role::Reader {
             positions, latest, ..
@@ -129,17 +129,17 @@ impl Client {
         {
             positions.clear();
             latest.clear();
-            // What is on its way is of another place.
+            // The in-flight fetch is for the old position.
             self.asked = None;
         }
     }
 
-    /// Whether what it writes is acknowledged.
+    /// Whether it will write nothing more.
     fn is_quiet(&self) -> bool {
         !matches!(self.role, Role::Writer { .. }) || self.is_done
     }
 
-    /// What it asks next, and whom; nothing, if it is done.
+    /// The next request and its broker; `None` when the client is done.
     fn next(&mut self, rng: &mut Rng, world: &Surroundings) -> Option<(usize, Question)> {
         let anybody = rng.usize(..world.brokers);
         let ends = world.phase >= Phase::Draining;
@@ -193,7 +193,7 @@ impl Client {
         })
     }
 
-    /// Nobody who knows a newer leader goes back to an older one (KIP-320).
+    /// Applies metadata, but never goes back to an older leader epoch (KIP-320).
     fn learn(&mut self, answer: MetadataAnswer) {
         let topics = answer.topics.into_iter();
         for partition in topics.flat_map(|topic| topic.partitions) {
@@ -207,7 +207,7 @@ impl Client {
     }
 }
 
-/// What clients are told of the world.
+/// The simulation state that clients can see.
 struct Surroundings {
     brokers: usize,
     phase: Phase,
@@ -249,7 +249,7 @@ impl World {
 
     pub(super) fn request(&mut self, client: usize, number: u64, at: usize, frame: Bytes) {
         let asked = self.clients[client].asked;
-        // Who gave up has closed the connection.
+        // A client that timed out has closed its connection.
         if asked.is_none_or(|(asked, _, _)| asked != number) {
             return;
         }
@@ -274,7 +274,7 @@ impl World {
         state.doubts = true;
         match &mut state.role {
             Role::Member { coordinator, .. } => *coordinator = None,
-            // Nobody knows whether it is there.
+            // The outcome is unknown, so a non-idempotent producer does not retry.
             Role::Writer {
                 is_idempotent: false,
                 batch,
@@ -282,7 +282,7 @@ impl World {
             } => *batch = None,
             _ => {}
         }
-        self.counters.add("requests without an answer");
+        self.counters.add("request timeouts");
         if let Some(process) = &mut self.places[at].process
             && let Some(id) = process.clients.remove(&client)
         {

@@ -1,4 +1,4 @@
-//! Questions in Kafka's words.
+//! Builds the Kafka requests of simulated clients.
 
 use bytes::Bytes;
 use quorate_kafka::apis::*;
