@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use quorate_faults::{Cut, signal};
+use quorate_faults::{NetworkPartition, signal};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
@@ -109,7 +109,7 @@ fn undo_one(path: &Path) -> anyhow::Result<bool> {
             }
         }
     }
-    Cut::left(ways)?.heal()?;
+    NetworkPartition::leftover(ways)?.heal()?;
     match fs::remove_file(path) {
         // Somebody had undone it all while this one opened it.
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),

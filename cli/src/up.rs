@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use quorate_faults::{Disks, abandoned};
+use quorate_faults::{FaultFs, unmount_if_stale};
 use quorate_local::{
     Images, Node, Notice, Options, ResourceType, Run, StateDir, Up, member_rows, resource_rows,
 };
@@ -187,14 +187,14 @@ pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
 }
 
 /// The members' disks, where these are to ail. What an `up` left of its own that was killed is taken away in any case.
-fn disks(volumes: &Path, ail: bool) -> anyhow::Result<Option<Disks>> {
+fn disks(volumes: &Path, ail: bool) -> anyhow::Result<Option<FaultFs>> {
     let cannot = |what: &str| format!("cannot {what} a file system on {}", volumes.display());
-    abandoned(volumes).with_context(|| cannot("take away"))?;
+    unmount_if_stale(volumes).with_context(|| cannot("take away"))?;
     if !ail {
         return Ok(None);
     }
     std::fs::create_dir_all(volumes).with_context(|| cannot("mount"))?;
-    let mounted = Disks::mount(volumes).with_context(|| {
+    let mounted = FaultFs::mount(volumes).with_context(|| {
         let what = cannot("mount");
         format!("--chaos: {what} (is /dev/fuse there, and the package fuse3 installed?)")
     });

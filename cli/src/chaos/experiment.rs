@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use jiff::SignedDuration;
-use quorate_faults::Symptom;
+use quorate_faults::FaultEffect;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -39,7 +39,7 @@ pub(super) enum Act {
     Ail {
         mounted: String,
         methods: Vec<String>,
-        symptom: Symptom,
+        symptom: FaultEffect,
     },
 }
 
@@ -142,8 +142,8 @@ impl Experiment {
             "pod-failure" => Act::Stop,
             "latency" | "fault" => {
                 let symptom = match (delay, errno) {
-                    (Some(delay), None) => Symptom::Slow(time(&delay).context("spec.delay")?),
-                    (None, Some(errno)) => Symptom::Fails(errno),
+                    (Some(delay), None) => FaultEffect::Slow(time(&delay).context("spec.delay")?),
+                    (None, Some(errno)) => FaultEffect::Fails(errno),
                     _ => bail!("spec.delay says how slow it is, or spec.errno how it fails"),
                 };
                 let mounted = volume_path.context("spec.volumePath says which volume")?;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use quorate_faults::{Ail, Ailing, Cut, signal};
+use quorate_faults::{DiskFault, DiskFaultGuard, NetworkPartition, signal};
 use quorate_local::{PID_ANNOTATION, StateDir};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -17,9 +17,9 @@ use crate::undo::{Done, Note};
 pub(super) struct Fault {
     /// Processes that stand still, by their pods' UIDs.
     stopped: BTreeMap<String, i32>,
-    cut: Option<Cut>,
+    cut: Option<NetworkPartition>,
     /// It ends with this process, also by a `kill -9`.
-    ailing: Option<Ailing>,
+    ailing: Option<DiskFaultGuard>,
     /// For who comes after a `kill -9` of this process.
     note: Note,
 }
@@ -53,7 +53,7 @@ impl Fault {
                 let ways = ways(victims, &others.among(pods)?, *direction)?;
                 let cut = ways.iter().map(|(from, to)| Done::Cut(*from, *to));
                 fault.note.add(&cut.collect::<Vec<_>>())?;
-                fault.cut = Some(Cut::of(ways)?);
+                fault.cut = Some(NetworkPartition::of(ways)?);
             }
             Act::Ail {
                 mounted,
@@ -61,12 +61,12 @@ impl Fault {
                 symptom,
             } => {
                 let folders = victims.iter().map(|pod| volume(pod, mounted));
-                let ail = Ail {
+                let ail = DiskFault {
                     folders: folders.collect::<anyhow::Result<_>>()?,
                     methods: methods.clone(),
                     symptom: *symptom,
                 };
-                let ailing = Ailing::begin(&dir.volumes(), &ail);
+                let ailing = DiskFaultGuard::inject(&dir.volumes(), &ail);
                 fault.ailing = Some(ailing.context(
                     "disks ail only beside `quorate up --chaos`: start it so, with the same files",
                 )?);

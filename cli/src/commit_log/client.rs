@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_kafka::apis::*;
-use quorate_kafka::{ErrorCode, Reader, Request, call, read_answer};
+use quorate_kafka::{ErrorCode, Reader, Request, encode_request, read_response};
 
 use super::tls::Trust;
 
@@ -65,7 +65,7 @@ impl Client {
         let named = |name: &String| MetadataRequestTopic::named(name);
         let request = MetadataRequest {
             topics: names.map(|names| names.iter().map(named).collect()),
-            creates,
+            allow_auto_topic_creation: creates,
             ..MetadataRequest::default()
         };
         let answer = self.ask_any(9, &request)?;
@@ -123,7 +123,7 @@ impl Client {
     }
 
     /// Asks whoever answers.
-    pub fn ask_any<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Answer> {
+    pub fn ask_any<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         let mut addresses = self.seeds.clone();
         addresses.extend(self.brokers.values().cloned());
         let mut last = None;
@@ -137,7 +137,12 @@ impl Client {
     }
 
     /// Asks one.
-    pub fn ask<R: Request>(&mut self, broker: i32, version: i16, request: &R) -> Result<R::Answer> {
+    pub fn ask<R: Request>(
+        &mut self,
+        broker: i32,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response> {
         let address = self.brokers.get(&broker).cloned();
         let address = address.with_context(|| format!("broker {broker} is away"))?;
         self.ask_at(&address, version, request)
@@ -148,7 +153,7 @@ impl Client {
         address: &str,
         version: i16,
         request: &R,
-    ) -> Result<R::Answer> {
+    ) -> Result<R::Response> {
         let asked = match self.lines.remove(address) {
             Some(line) => Ok(line),
             None => Line::open(address, self.trust.as_ref(), self.patience),
@@ -175,9 +180,9 @@ impl Line {
         Ok(Self { stream, asked: 0 })
     }
 
-    fn ask<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Answer> {
+    fn ask<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         self.asked += 1;
-        let frame = call(self.asked, version, "quorate", request).concat();
+        let frame = encode_request(self.asked, version, "quorate", request).concat();
         self.stream.write_all(&frame)?;
         self.stream.flush()?;
         let mut length = [0; 4];
@@ -190,7 +195,7 @@ impl Line {
         let mut frame = vec![0; length as usize];
         self.stream.read_exact(&mut frame)?;
         let mut reader = Reader::new(frame.into(), MOST_ELEMENTS);
-        let (number, answer) = read_answer::<R>(&mut reader, version)?;
+        let (number, answer) = read_response::<R>(&mut reader, version)?;
         ensure!(number == self.asked, "it answers what was not asked");
         Ok(answer)
     }

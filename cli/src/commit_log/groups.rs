@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use quorate_kafka::apis::*;
-use quorate_kafka::{ErrorCode, shared};
+use quorate_kafka::{ErrorCode, assigned_partitions};
 
 use super::client::{Client, Partition};
 use super::show::row;
@@ -131,7 +131,7 @@ fn describe(client: &mut Client, coordinator: i32, group: &str) -> Result<Descri
 fn owners(group: &DescribedGroup) -> BTreeMap<Partition, String> {
     let owned = group.members.iter().flat_map(|member| {
         let owner = format!("{} at {}", member.client, member.host);
-        let partitions = shared(&member.part).into_iter();
+        let partitions = assigned_partitions(&member.assignment).into_iter();
         partitions.map(move |partition| (partition, owner.clone()))
     });
     owned.collect()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result, bail};
 use quorate_kafka::apis::*;
-use quorate_kafka::{BadBatch, Batch, ErrorCode};
+use quorate_kafka::{Batch, BatchError, ErrorCode};
 
 use super::client::Client;
 
@@ -112,14 +112,14 @@ fn take(
     place.end = found.high_watermark;
     let mut rest = found.records.as_deref().unwrap_or_default();
     loop {
-        let batch = match Batch::first(rest) {
+        let batch = match Batch::parse(rest) {
             Ok(batch) => batch,
             // The last one may be there in part.
-            Err(BadBatch::Short { .. }) => return Ok(()),
+            Err(BatchError::Truncated { .. }) => return Ok(()),
             Err(bad) => return Err(bad).with_context(|| format!("after offset {}", place.next)),
         };
         visit(place, &batch)?;
-        place.next = batch.head.last_offset() + 1;
+        place.next = batch.header.last_offset() + 1;
         rest = &rest[batch.bytes.len()..];
     }
 }

@@ -34,7 +34,7 @@ pub fn topics(client: &mut Client) -> Result<Vec<Vec<String>>> {
             |has: fn(&MetadataPartition) -> bool| partitions.iter().filter(|one| has(one)).count();
         let (lost, behind) = (
             many(|one| one.leader < 0),
-            many(|one| one.in_sync.len() < one.replicas.len()),
+            many(|one| one.isr.len() < one.replicas.len()),
         );
         let problem = match (lost, behind) {
             (0, 0) => String::new(),
@@ -75,7 +75,7 @@ pub fn partitions(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> 
             partition.index.to_string(),
             leader.map_or_else(String::new, |leader| leader.to_string()),
             listed(&partition.replicas),
-            listed(&partition.in_sync),
+            listed(&partition.isr),
             told(starts.get(&id)),
             told(ends.get(&id)),
         ]);
@@ -139,7 +139,7 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
                 let before = place.next;
                 let one = std::slice::from_mut(&mut place);
                 found = read(client, one, WAIT_MS, |place, batch| {
-                    missing += (batch.head.base_offset - place.next).max(0);
+                    missing += (batch.header.base_offset - place.next).max(0);
                     each(batch, |record| {
                         records += i64::from(record.offset >= place.next);
                         Ok(())
@@ -170,7 +170,7 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
 
 /// Whether offsets may be missing because other records have taken their place.
 fn compacts(client: &mut Client, topic: &str) -> Result<bool> {
-    let resource = AskedResource {
+    let resource = DescribeConfigsResource {
         kind: ResourceKind::TOPIC,
         name: topic.to_owned(),
         settings: Some(vec!["cleanup.policy".into()]),
@@ -193,11 +193,11 @@ fn compacts(client: &mut Client, topic: &str) -> Result<bool> {
 }
 
 fn each(batch: &Batch<'_>, mut visit: impl FnMut(&Record<'_>) -> Result<()>) -> Result<()> {
-    if batch.head.is_control() {
+    if batch.header.is_control() {
         return Ok(());
     }
     let mut visited = Ok(());
-    let is_readable = batch.each(MOST_UNPACKED, |record, _| {
+    let is_readable = batch.for_each_record(MOST_UNPACKED, |record, _| {
         if visited.is_ok() {
             visited = visit(record);
         }
@@ -205,7 +205,7 @@ fn each(batch: &Batch<'_>, mut visit: impl FnMut(&Record<'_>) -> Result<()>) -> 
     ensure!(
         is_readable,
         "the records from offset {} on cannot be unpacked",
-        batch.head.base_offset
+        batch.header.base_offset
     );
     visited
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use jiff::Timestamp;
 use quorate_kafka::apis::*;
-use quorate_kafka::{ErrorCode, NewRecord, Stamp, batch_of};
+use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
 
 use super::client::Client;
 
@@ -120,12 +120,12 @@ impl<'a> Writer<'a> {
         });
         let records: Vec<_> = records.collect();
         let sequence = self.sequences.get(&partition).copied().unwrap_or(0);
-        let stamp = Stamp {
+        let stamp = ProducerStamp {
             producer: self.producer,
             epoch: self.epoch,
             sequence,
         };
-        let batch = batch_of(&records, stamp);
+        let batch = build_batch(&records, stamp);
         let request = ProduceRequest {
             acks: -1,
             timeout_ms: TIMEOUT_MS,

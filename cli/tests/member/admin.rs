@@ -16,7 +16,10 @@ async fn who_is_alone_has_nobody_to_hand_over_to() {
         (409, "no-successor")
     );
     assert!(
-        answer.told().1.contains("no target for the leadership transfer"),
+        answer
+            .told()
+            .1
+            .contains("no target for the leadership transfer"),
         "{answer:?}"
     );
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use quorate_plan::kinds;
 use quorate_plan::slo::overviews;
-use quorate_world::{Fault, Forgetful, Prometheus, Up, asked, signal};
+use quorate_world::{CrashFs, Fault, Prometheus, Up, query_prometheus, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -28,7 +28,7 @@ const MAX_CLIENTS: usize = 50;
 /// Slower than the objective wants it, and fast enough for a leader to stay.
 const SLOW: Fault = Fault::Slow(Duration::from_millis(70));
 /// Below the reserve of free space.
-const LITTLE_ROOM: Fault = Fault::Room(48 << 20);
+const LITTLE_ROOM: Fault = Fault::FreeSpace(48 << 20);
 
 /// What `up` told people to try, tried again and again, by so many at a time.
 struct Clients(Vec<Child>);
@@ -116,7 +116,7 @@ impl Watched {
 fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
     let (_turn, folder) = (turn(), tempfile::tempdir()?);
     let state = folder.path().join("state");
-    let disk = Forgetful::mount(&state.join("volumes"), CAPACITY_BYTES)?;
+    let disk = CrashFs::mount(&state.join("volumes"), CAPACITY_BYTES)?;
     let file = folder.path().join("resources.yaml");
     std::fs::write(&file, resources()?)?;
     let file = file.to_str().context("a path in UTF-8")?;
@@ -151,7 +151,7 @@ fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
     watched.up.wait("it sees the members", DEADLINE, || {
         let seen = watched
             .prometheus
-            .asked("query?query=quorate:requests:rate5m")?;
+            .query("query?query=quorate:requests:rate5m")?;
         Ok(seen["result"].as_array().is_some_and(|all| all.len() > 4))
     })?;
     watched.wait_quiet()?;
@@ -160,11 +160,11 @@ fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
     Ok(())
 }
 
-fn every_page(watched: &Watched, disk: &Forgetful) -> Result<()> {
+fn every_page(watched: &Watched, disk: &CrashFs) -> Result<()> {
     let volume = |pod: &str| format!("default/data-{pod}");
-    let ail = |pod: &str, fault| Ok(disk.ail(Path::new(&volume(pod)), fault)?);
+    let ail = |pod: &str, fault| Ok(disk.inject(Path::new(&volume(pod)), fault)?);
     let mend = || {
-        disk.mend();
+        disk.heal();
         Ok(())
     };
     let members = ["demo-rcl-0", "demo-rcl-1", "demo-rcl-2"];
@@ -210,7 +210,7 @@ fn every_page(watched: &Watched, disk: &Forgetful) -> Result<()> {
         &["QuorateDataOffline"],
         || ail("demo-clg-0", Fault::Broken),
         || {
-            disk.mend();
+            disk.heal();
             watched.up.run(&["delete", "pod", "demo-clg-0"])?;
             Ok(())
         },
@@ -252,7 +252,7 @@ fn empty(observed: &Path) -> Result<Vec<String>> {
             let query = query
                 .replace("$namespace", namespace)
                 .replace("$name", name);
-            let found = asked(OBSERVER, "query", &[("query", &query)])?;
+            let found = query_prometheus(OBSERVER, "query", &[("query", &query)])?;
             let found = found["result"].as_array().context("a result")?;
             if found.is_empty() || found.iter().all(|series| series["value"][1] == "NaN") {
                 empty.push(query);

@@ -60,7 +60,7 @@ fn data_that_the_second_release_failed_to_open_is_whole() -> Result<()> {
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
 fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
     let clients = ClientOptions {
-        rest: REST,
+        pause: REST,
         ..ClientOptions::default()
     };
     upgrade(
@@ -78,7 +78,7 @@ fn a_cache_is_upgraded_from_every_release() -> Result<()> {
         "mode": "Cluster", "shards": 2, "replicas": 1, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
     let clients = cache::Clients {
-        rest: REST,
+        pause: REST,
         ..cache::Clients::default()
     };
     upgrade("Cache", "quorate-cache", &spec, &clients)
@@ -87,8 +87,8 @@ fn a_cache_is_upgraded_from_every_release() -> Result<()> {
 #[test]
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
 fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
-    let clients = rate_limiter::Questions {
-        rest: REST,
+    let clients = rate_limiter::RateLimitWorkload {
+        pause: REST,
         faults: 0,
     };
     upgrade(
@@ -103,7 +103,7 @@ fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
 #[ignore = "builds earlier releases: make soak PART=upgrades"]
 fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
     let clients = commit_log::Numbers {
-        rest: REST,
+        pause: REST,
         ..commit_log::Numbers::default()
     };
     for brokers in [3, 1] {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::raft_cluster::ClientOptions;
-use quorate_world::raft_cluster::canary::{BAD, Canary, GOOD, Moment, Site, image};
+use quorate_world::raft_cluster::canary::{BAD, Canary, CanaryHost, GOOD, KillPoint, image};
 use quorate_world::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -23,30 +23,40 @@ const REST: Duration = Duration::from_millis(10);
 #[test]
 fn builds_that_serve_badly_are_taken_back_and_a_good_one_goes_through() -> Result<()> {
     // The next test tries every bad build.
-    builds_are_tried(&BAD[..1], Moment::Judged)
+    builds_are_tried(&BAD[..1], KillPoint::Analysed)
 }
 
 #[test]
 #[ignore = "a quarter of an hour: make soak PART=rollouts"]
 fn each_bad_build_is_taken_back_whenever_the_operator_is_killed() -> Result<()> {
-    let mut moments = Moment::ALL.into_iter();
+    let mut moments = KillPoint::ALL.into_iter();
     moments.try_for_each(|kills| builds_are_tried(&BAD, kills))
 }
 
-fn builds_are_tried(bad: &[(&str, &str)], kills: Moment) -> Result<()> {
+fn builds_are_tried(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
     let builds = bad.iter().map(|(build, _)| *build).chain([GOOD]);
     let mut rolled = Rolled::start("RaftCluster", &json!({ "members": 3 }), builds)?;
     let load = rolled.load(ClientOptions {
-        rest: 2 * REST,
+        pause: 2 * REST,
         ..ClientOptions::default()
     })?;
     load.window("all builds", Expect::Service, || {
         let (site, load) = (&mut rolled, &load);
         for bad in bad {
-            Canary { site, load, kills }.is_taken_back(*bad)?;
+            Canary {
+                host: site,
+                load,
+                kill_at: kills,
+            }
+            .expect_rollback(*bad)?;
             ensure!(!site.was_raised()?, "{bad:?} has left no way back");
         }
-        Canary { site, load, kills }.goes_through()?;
+        Canary {
+            host: site,
+            load,
+            kill_at: kills,
+        }
+        .expect_promotion()?;
         site.up
             .wait("a higher feature level", DEADLINE, || site.was_raised())
     })?;
@@ -61,7 +71,7 @@ fn a_canary_has_its_share_of_a_cache() -> Result<()> {
         "mode": "Cluster", "shards": 2, "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
     let clients = cache::Clients {
-        rest: REST,
+        pause: REST,
         ..cache::Clients::default()
     };
     is_used_and_taken_back(Rolled::start("Cache", &spec, ["broken"])?, clients)
@@ -79,7 +89,7 @@ fn a_canary_has_its_share_of_a_commit_log() -> Result<()> {
     is_used_and_taken_back(
         rolled,
         commit_log::Numbers {
-            rest: REST,
+            pause: REST,
             ..commit_log::Numbers::default()
         },
     )
@@ -91,8 +101,8 @@ fn a_canary_has_its_share_of_a_rate_limiter() -> Result<()> {
     let rolled = Rolled::start("RateLimiter", &rate_limiter::spec(), ["broken"])?;
     is_used_and_taken_back(
         rolled,
-        rate_limiter::Questions {
-            rest: REST,
+        rate_limiter::RateLimitWorkload {
+            pause: REST,
             faults: 1,
         },
     )
@@ -103,7 +113,7 @@ fn is_used_and_taken_back(mut rolled: Rolled, clients: impl Workload) -> Result<
     let load = rolled.load(clients)?;
     let rollout = json!({ "steps": [{ "members": 1, "analyseSeconds": 15, "pause": true }] });
     load.window("upgraded by steps", Expect::Service, || {
-        rolled.ask_for(
+        rolled.patch(
             &json!({ "image": image(GOOD), "rollout": rollout, "slo": { "latency": "95%" } }),
         )?;
         let told = rolled.wait_asks()?;
@@ -113,12 +123,12 @@ fn is_used_and_taken_back(mut rolled: Rolled, clients: impl Workload) -> Result<
         rolled.up.wait_ready(&rolled.kind, NAME, DEADLINE)
     })?;
     load.window("a broken build, and back", Expect::Service, || {
-        rolled.ask_for(&json!({ "image": image("broken") }))?;
+        rolled.patch(&json!({ "image": image("broken") }))?;
         println!("{}", rolled.wait_asks()?);
         rolled.up.wait("no pod has it", DEADLINE, || {
             Ok(!rolled.pods()?.to_string().contains(&image("broken")))
         })?;
-        rolled.ask_for(&json!({ "image": image(GOOD) }))
+        rolled.patch(&json!({ "image": image(GOOD) }))
     })?;
     rolled.judge(load)
 }
@@ -192,7 +202,7 @@ impl Rolled {
     }
 }
 
-impl Site for Rolled {
+impl CanaryHost for Rolled {
     fn resource(&self) -> Result<Value> {
         self.up.get(&self.kind, NAME)
     }
@@ -203,7 +213,7 @@ impl Site for Rolled {
         )?)
     }
 
-    fn ask_for(&mut self, spec: &Value) -> Result<()> {
+    fn patch(&mut self, spec: &Value) -> Result<()> {
         for (field, value) in spec.as_object().into_iter().flatten() {
             self.asked["spec"][field] = value.clone();
         }

@@ -152,10 +152,10 @@ pub fn check<M: Model>(model: &M, calls: &[Call<M::Input, M::Output>], limits: L
     let mut stack: Vec<(usize, M::State)> = Vec::new();
     let mut best: Vec<usize> = Vec::new();
     let mut stuck_at = 0;
-    let mut answered_left = calls.iter().filter(|c| c.output.is_some()).count();
+    let mut completed_left = calls.iter().filter(|c| c.output.is_some()).count();
     let mut slot = events.next[0];
     // Calls without a response need not take effect, so the search ends once all completed calls are placed.
-    while answered_left > 0 {
+    while completed_left > 0 {
         // The list cannot end here: the response of an unplaced completed call is still ahead.
         let (call, is_response) = events.what[slot];
         if !is_response {
@@ -166,7 +166,7 @@ pub fn check<M: Model>(model: &M, calls: &[Call<M::Input, M::Output>], limits: L
                     if tried.len() > limits.configurations {
                         return Verdict::GaveUp;
                     }
-                    answered_left -= usize::from(calls[call].output.is_some());
+                    completed_left -= usize::from(calls[call].output.is_some());
                     events.lift(slot);
                     stack.push((slot, std::mem::replace(&mut state, next)));
                     slot = events.next[0];
@@ -191,7 +191,7 @@ pub fn check<M: Model>(model: &M, calls: &[Call<M::Input, M::Output>], limits: L
         state = before;
         let call = events.what[last].0;
         done[call / 64] &= !(1 << (call % 64));
-        answered_left += usize::from(calls[call].output.is_some());
+        completed_left += usize::from(calls[call].output.is_some());
         events.put_back(last);
         slot = events.next[last];
     }

@@ -1,14 +1,14 @@
 //! Fault injection for members that run as local processes: signals, network partitions and disk faults.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod cut;
 mod disk;
+mod partition;
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
 
-pub use cut::Cut;
-pub use disk::{Ail, Ailing, Disks, Symptom, abandoned};
+pub use disk::{DiskFault, DiskFaultGuard, FaultEffect, FaultFs, unmount_if_stale};
+pub use partition::NetworkPartition;
 
 /// Sends a signal to a process.
 ///

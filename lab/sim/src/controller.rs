@@ -9,29 +9,29 @@ const LAGS: [i64; 4] = [200, 200, 1000, 5000];
 pub(crate) struct Controller {
     lag: i64,
     /// When the controller next reconciles a change.
-    looks_at: Option<i64>,
+    reconcile_at: Option<i64>,
 }
 
 impl Controller {
     pub fn any(rng: &mut Rng) -> Self {
         Controller {
             lag: LAGS[rng.usize(..LAGS.len())],
-            looks_at: None,
+            reconcile_at: None,
         }
     }
 
     /// Whether to reconcile now: some time after a change (at once without `faults`), and every 2 s without one.
     pub fn is_due(&mut self, changed: bool, now: i64, faults: Option<&mut Rng>) -> bool {
-        if changed && self.looks_at.is_none() {
+        if changed && self.reconcile_at.is_none() {
             let lag = faults.map_or(0, |rng| rng.i64(0..=self.lag));
-            self.looks_at = Some(now + lag);
+            self.reconcile_at = Some(now + lag);
         }
-        let unasked = now % 2000 == 0;
-        self.looks_at.map_or(unasked, |at| at <= now)
+        let resync_due = now % 2000 == 0;
+        self.reconcile_at.map_or(resync_due, |at| at <= now)
     }
 
     /// Records that all changes so far were reconciled.
-    pub fn looks(&mut self) {
-        self.looks_at = None;
+    pub fn mark_reconciled(&mut self) {
+        self.reconcile_at = None;
     }
 }

@@ -8,24 +8,24 @@ use crate::queue::{Time, ms};
 
 /// Message fault rates, per thousand messages.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Odds {
+pub struct FaultRates {
     /// Rate of dropped messages.
-    pub lose: u64,
+    pub loss: u64,
     /// Rate of duplicated messages.
-    pub repeat: u64,
+    pub duplicate: u64,
     /// Rate of long delays.
     pub delay: u64,
 }
 
 /// A fault that happened to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Odd {
+pub enum MessageFault {
     /// The message was dropped.
     Lost,
     /// The message is delivered twice.
-    Twice,
+    Duplicated,
     /// The message arrives after one that was sent later.
-    Late,
+    Reordered,
 }
 
 /// The links between all slots.
@@ -33,24 +33,24 @@ pub enum Odd {
 pub struct Network {
     /// Cut links as `(from, to)`.
     cut: BTreeSet<(usize, usize)>,
-    odds: Odds,
+    rates: FaultRates,
     /// Links are FIFO like a connection, except for duplicates and long delays.
     ordered: bool,
     /// The latest arrival time per link. `latest_ordered` counts only FIFO messages.
     latest: Vec<Time>,
-    line: Vec<Time>,
+    latest_ordered: Vec<Time>,
     slots: usize,
 }
 
 impl Network {
     /// A network between `slots` nodes with the given fault rates.
-    pub fn new(slots: usize, odds: Odds, ordered: bool) -> Self {
+    pub fn new(slots: usize, rates: FaultRates, ordered: bool) -> Self {
         Network {
             cut: BTreeSet::new(),
-            odds,
+            rates,
             ordered,
             latest: vec![0; slots * slots],
-            line: vec![0; slots * slots],
+            latest_ordered: vec![0; slots * slots],
             slots,
         }
     }
@@ -62,28 +62,28 @@ impl Network {
         to: usize,
         now: Time,
         rng: &mut Rng,
-        mut note: impl FnMut(Odd),
+        mut note: impl FnMut(MessageFault),
     ) -> Vec<Time> {
-        if self.is_cut(from, to) || rng.u64(..1000) < self.odds.lose {
-            note(Odd::Lost);
+        if self.is_cut(from, to) || rng.u64(..1000) < self.rates.loss {
+            note(MessageFault::Lost);
             return Vec::new();
         }
         let link = from * self.slots + to;
         let (delay, late) = self.delay(rng);
         let mut arrival = now + delay;
         if self.ordered && !late {
-            arrival = arrival.max(self.line[link] + 1);
-            self.line[link] = arrival;
+            arrival = arrival.max(self.latest_ordered[link] + 1);
+            self.latest_ordered[link] = arrival;
         }
         let mut arrivals = vec![arrival];
-        if rng.u64(..1000) < self.odds.repeat {
-            note(Odd::Twice);
+        if rng.u64(..1000) < self.rates.duplicate {
+            note(MessageFault::Duplicated);
             arrivals.push(now + self.delay(rng).0 + rng.u64(..ms(20)));
         }
         let latest = &mut self.latest[link];
         for arrival in &arrivals {
             if *arrival < *latest {
-                note(Odd::Late);
+                note(MessageFault::Reordered);
             }
             *latest = (*latest).max(*arrival);
         }
@@ -109,14 +109,14 @@ impl Network {
     }
 
     /// Restores all cut links.
-    pub fn mend(&mut self) {
+    pub fn restore_links(&mut self) {
         self.cut.clear();
     }
 
     /// Restores all links and stops all message faults.
     pub fn heal(&mut self) {
-        self.mend();
-        self.odds = Odds::default();
+        self.restore_links();
+        self.rates = FaultRates::default();
     }
 
     /// Whether the link from `from` to `to` is cut.
@@ -127,7 +127,7 @@ impl Network {
     /// Draws a message delay, and whether it is a long one.
     fn delay(&self, rng: &mut Rng) -> (Time, bool) {
         let usual = 200 + rng.u64(..2000);
-        match rng.u64(..1000) < self.odds.delay {
+        match rng.u64(..1000) < self.rates.delay {
             true => (usual + rng.u64(..ms(400)), true),
             false => (usual, false),
         }

@@ -14,7 +14,7 @@ pub const fn ms(milliseconds: u64) -> Time {
 #[derive(Debug)]
 pub struct Queue<E> {
     now: Time,
-    made: u64,
+    sequence: u64,
     events: BTreeMap<(Time, u64), E>,
 }
 
@@ -22,7 +22,7 @@ impl<E> Default for Queue<E> {
     fn default() -> Self {
         Queue {
             now: 0,
-            made: 0,
+            sequence: 0,
             events: BTreeMap::new(),
         }
     }
@@ -36,8 +36,9 @@ impl<E> Queue<E> {
 
     /// Schedules an event at `time`, or now if that is in the past.
     pub fn at(&mut self, time: Time, event: E) {
-        self.made += 1;
-        self.events.insert((time.max(self.now), self.made), event);
+        self.sequence += 1;
+        self.events
+            .insert((time.max(self.now), self.sequence), event);
     }
 
     /// Schedules an event `delay` from now.

@@ -6,26 +6,26 @@ use serde_json::{Value, json};
 use crate::operator::nodes::BROKEN;
 
 /// Suffix of versions that fail one in five requests. If such a version leads, requests to every member fail.
-pub(crate) const ERRS: &str = "-errs";
+pub(crate) const FAULTY_SUFFIX: &str = "-errs";
 
 /// The canary analysis period that simulated users configure.
 pub(crate) const ANALYSE_SECONDS: i64 = 10;
 
 /// Whether a version is faulty.
 pub(crate) fn is_bad(version: &str) -> bool {
-    version == BROKEN || version.ends_with(ERRS)
+    version == BROKEN || version.ends_with(FAULTY_SUFFIX)
 }
 
 /// A process's request counters since it started.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Answered {
+pub(crate) struct RequestStats {
     pub requests: u64,
     pub errors: u64,
 }
 
-impl Answered {
+impl RequestStats {
     /// Adds 200 ms of traffic, which is equal for all members.
-    pub fn more(&mut self, errs: bool) {
+    pub fn add_traffic(&mut self, errs: bool) {
         self.requests += 10;
         self.errors += if errs { 2 } else { 0 };
     }
@@ -51,7 +51,7 @@ impl Policy {
     }
 
     /// Writes the policy into a spec.
-    pub fn say(self, spec: &mut Value) {
+    pub fn write_to(self, spec: &mut Value) {
         let step = json!({ "members": 1, "analyseSeconds": ANALYSE_SECONDS, "pause": self == Policy::Paused });
         match self {
             Policy::None => {}
@@ -71,11 +71,11 @@ impl Policy {
 /// A user's response to a paused or rolled back rollout, with its counter name. The user promotes a good version, and
 /// retries one that was rolled back because its members crashed. A bad version is aborted if its requests fail, and
 /// retried if the analysis was inconclusive.
-pub(crate) fn answer(status: &Value, version: &str) -> Option<(&'static str, String)> {
+pub(crate) fn user_response(status: &Value, version: &str) -> Option<(&'static str, String)> {
     let progress = &status["rollout"]["progress"];
     let fails = || {
-        let words = progress["message"].as_str();
-        words.is_some_and(|words| words.contains("requests fail"))
+        let message = progress["message"].as_str();
+        message.is_some_and(|message| message.contains("requests fail"))
     };
     let (word, what) = match (progress["phase"].as_str()?, is_bad(version)) {
         ("Paused", false) => ("promote", "rollout promoted"),

@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::seeds::{Bug, Failure, TWICE_EVERY, caught, checked, each};
+use crate::seeds::{
+    Bug, DETERMINISM_CHECK_INTERVAL, Failure, catch_failure, check_determinism, for_each_seed,
+};
 
 /// Coverage counters that can be merged across seeds.
 pub trait Count: Default + Display + Send {
@@ -68,7 +70,7 @@ pub struct Report<C> {
 /// # Errors
 /// The first property that does not hold.
 pub fn run_seed<S: Simulation>(seed: u64, print: bool) -> Result<Outcome<S::Counters>, Failure> {
-    caught(seed, print, || S::simulate(seed, print))
+    catch_failure(seed, print, || S::simulate(seed, print))
 }
 
 /// Runs seeds on `threads` threads until one fails, and starts none after `longest`. `progress` receives the number done.
@@ -83,14 +85,15 @@ pub fn run_seeds<S: Simulation>(
 ) -> Result<Report<S::Counters>, Failure> {
     let begun = Instant::now();
     let report = Mutex::new(Report::<S::Counters>::default());
-    let (failed, _) = each(seeds, threads, &|seed| {
+    let (failed, _) = for_each_seed(seeds, threads, &|seed| {
         if begun.elapsed() > longest {
             return Ok(());
         }
-        let outcome = checked(seed, || run_seed::<S>(seed, false), |outcome| outcome.hash)?;
+        let outcome =
+            check_determinism(seed, || run_seed::<S>(seed, false), |outcome| outcome.hash)?;
         let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
         report.seeds += 1;
-        report.twice += u64::from(seed.is_multiple_of(TWICE_EVERY));
+        report.twice += u64::from(seed.is_multiple_of(DETERMINISM_CHECK_INTERVAL));
         report.length += outcome.length;
         report.longest = report.longest.max(outcome.length);
         report.counters.merge(&outcome.counters);

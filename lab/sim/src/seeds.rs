@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Once, PoisonError};
 
 /// One in this many seeds runs twice, and both runs must have the same trace.
-pub(crate) const TWICE_EVERY: u64 = 50;
+pub(crate) const DETERMINISM_CHECK_INTERVAL: u64 = 50;
 
 /// A seed that violated a property.
 #[derive(Clone, Debug)]
@@ -72,7 +72,7 @@ impl Bug {
 }
 
 /// Runs seeds on `threads` threads until one fails. Returns that failure and the number of seeds started.
-pub fn each(
+pub fn for_each_seed(
     seeds: Range<u64>,
     threads: usize,
     run: &(dyn Fn(u64) -> Result<(), Failure> + Sync),
@@ -103,13 +103,13 @@ pub fn each(
 }
 
 /// Runs a seed, and for some seeds runs it again to check that the traces are equal.
-pub(crate) fn checked<T>(
+pub(crate) fn check_determinism<T>(
     seed: u64,
     run: impl Fn() -> Result<T, Failure>,
     trace: impl Fn(&T) -> u64,
 ) -> Result<T, Failure> {
     let outcome = run()?;
-    if seed.is_multiple_of(TWICE_EVERY) {
+    if seed.is_multiple_of(DETERMINISM_CHECK_INTERVAL) {
         let (first, second) = (trace(&outcome), trace(&run()?));
         if first != second {
             let what =
@@ -121,7 +121,7 @@ pub(crate) fn checked<T>(
 }
 
 /// Runs a seed and turns a panic into a [`Failure`], so that it is reported once with its seed and not by every thread.
-pub(crate) fn caught<T>(
+pub(crate) fn catch_failure<T>(
     seed: u64,
     print: bool,
     run: impl FnOnce() -> Result<T, Failure>,
@@ -146,10 +146,10 @@ fn keep_panics_quiet() {
     ONCE.call_once(|| {
         let default = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
-            let place = info.location().map_or(String::new(), |place| {
-                format!(" ({}:{})", place.file(), place.line())
+            let location = info.location().map_or(String::new(), |location| {
+                format!(" ({}:{})", location.file(), location.line())
             });
-            PANIC.set(Some(format!("{}{place}", text(info.payload()))));
+            PANIC.set(Some(format!("{}{location}", text(info.payload()))));
             if !QUIET.get() {
                 default(info);
             }
@@ -180,8 +180,8 @@ mod tests {
             }),
             _ => Ok(()),
         };
-        assert_eq!(each(0..7, 2, &run).1, 7);
-        let (failure, begun) = each(0..1000, 2, &run);
+        assert_eq!(for_each_seed(0..7, 2, &run).1, 7);
+        let (failure, begun) = for_each_seed(0..1000, 2, &run);
         assert_eq!(failure.unwrap().seed, 7);
         assert!((8..1000).contains(&begun), "{begun}");
     }
@@ -190,14 +190,14 @@ mod tests {
     fn a_seed_with_two_traces_is_found() {
         let traces = Cell::new(0);
         let run = || Ok(traces.replace(traces.get() + 1));
-        assert!(checked(1, run, |trace| *trace).is_ok());
-        assert!(checked(TWICE_EVERY, run, |trace| *trace).is_err());
-        assert!(checked(TWICE_EVERY, || Ok(3), |trace| *trace).is_ok());
+        assert!(check_determinism(1, run, |trace| *trace).is_ok());
+        assert!(check_determinism(DETERMINISM_CHECK_INTERVAL, run, |trace| *trace).is_err());
+        assert!(check_determinism(DETERMINISM_CHECK_INTERVAL, || Ok(3), |trace| *trace).is_ok());
     }
 
     #[test]
-    fn a_panic_is_a_failure_with_its_seed_and_place() {
-        let broken: Result<(), _> = caught(9, false, || panic!("two leaders"));
+    fn panic_becomes_a_failure_with_seed_and_location() {
+        let broken: Result<(), _> = catch_failure(9, false, || panic!("two leaders"));
         let failure = broken.unwrap_err();
         assert_eq!(failure.seed, 9);
         assert!(failure.what.starts_with("two leaders (") && failure.what.contains("seeds.rs"));

@@ -21,14 +21,14 @@ impl Trace {
     }
 
     /// Records an event. `what` is hashed, and `describe` is called only when printing.
-    pub fn event(&mut self, at: Time, what: &[u64], words: impl FnOnce() -> String) {
+    pub fn event(&mut self, at: Time, what: &[u64], describe: impl FnOnce() -> String) {
         self.events += 1;
         self.mix(at);
         for number in what {
             self.mix(*number);
         }
         if self.print {
-            println!("{:>10.3} ms  {}", at as f64 / 1000.0, words());
+            println!("{:>10.3} ms  {}", at as f64 / 1000.0, describe());
         }
     }
 

@@ -7,7 +7,8 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use serde_json::{Value, json};
 
 #[expect(clippy::unwrap_used, reason = "its parameters are constant")]
-static OF_PROCESS: LazyLock<Authority> = LazyLock::new(|| Authority::new("authority").unwrap());
+static SHARED_AUTHORITY: LazyLock<Authority> =
+    LazyLock::new(|| Authority::new("authority").unwrap());
 
 /// A certificate authority.
 #[derive(Debug)]
@@ -60,5 +61,5 @@ impl Authority {
 /// # Errors
 /// A name is not valid in a certificate.
 pub fn certificates(secret: &str, set: &str) -> Result<Value> {
-    OF_PROCESS.secret(secret, set, &[&OF_PROCESS])
+    SHARED_AUTHORITY.secret(secret, set, &[&SHARED_AUTHORITY])
 }

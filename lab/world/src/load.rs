@@ -5,20 +5,20 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use tokio::runtime::Runtime;
 
-use crate::{AtWork, Workload};
+use crate::{RunningWorkload, Workload};
 
 /// Writes that must be acknowledged before the first fault, and after each.
 const WRITES: usize = 250;
 /// The same in a soak run: about ten seconds of writes.
-const WRITES_OF_SOAK: usize = 5_000;
+const SOAK_WRITES: usize = 5_000;
 /// How long a fault lasts in a soak run.
-const LASTS: Duration = Duration::from_secs(10);
+const SOAK_FAULT_DURATION: Duration = Duration::from_secs(10);
 /// Writes that must be acknowledged during a fault. It is low because clients spend most of that time in timeouts.
-const WHILE_A_FAULT_LASTS: usize = 25;
+const WRITES_DURING_FAULT: usize = 25;
 /// The longest allowed time without an acknowledged write.
-const WITHOUT_WRITES_MAX: Duration = Duration::from_secs(30);
+const MAX_WRITE_GAP: Duration = Duration::from_secs(30);
 /// How often progress is checked.
-const EVERY: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The expected availability during a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,14 +31,14 @@ pub enum Expect {
 
 /// Whether this is a soak run, in which tests take longer. `make soak` sets `QUORATE_SOAK`.
 #[must_use]
-pub fn soaks() -> bool {
+pub fn is_soak() -> bool {
     std::env::var_os("QUORATE_SOAK").is_some()
 }
 
 /// Running clients, and the name that their figures are printed under.
 pub struct Load {
     name: String,
-    clients: Box<dyn AtWork>,
+    clients: Box<dyn RunningWorkload>,
     runtime: Runtime,
 }
 
@@ -72,18 +72,18 @@ impl Load {
     /// # Errors
     /// No write is acknowledged for too long.
     pub fn wait_served(&self) -> Result<()> {
-        self.wait_acknowledged(if soaks() { WRITES_OF_SOAK } else { WRITES })
+        self.wait_acknowledged(if is_soak() { SOAK_WRITES } else { WRITES })
     }
 
     /// Waits until clients are served during a fault. A soak run waits at least ten seconds.
     ///
     /// # Errors
     /// No write is acknowledged for too long.
-    pub fn wait_served_meanwhile(&self) -> Result<()> {
-        if soaks() {
-            std::thread::sleep(LASTS);
+    pub fn wait_served_during_fault(&self) -> Result<()> {
+        if is_soak() {
+            std::thread::sleep(SOAK_FAULT_DURATION);
         }
-        self.wait_acknowledged(WHILE_A_FAULT_LASTS)
+        self.wait_acknowledged(WRITES_DURING_FAULT)
     }
 
     /// Waits for `wanted` further acknowledged writes.
@@ -94,14 +94,14 @@ impl Load {
         let from = self.clients.now();
         let (mut seen, mut last) = (0, Instant::now());
         while seen < wanted {
-            std::thread::sleep(EVERY);
+            std::thread::sleep(POLL_INTERVAL);
             let (_, writes) = self.clients.acknowledged(from, self.clients.now());
             if writes > seen {
                 (seen, last) = (writes, Instant::now());
             }
             ensure!(
-                last.elapsed() < WITHOUT_WRITES_MAX,
-                "{seen} writes were acknowledged, and then none for {WITHOUT_WRITES_MAX:?}"
+                last.elapsed() < MAX_WRITE_GAP,
+                "{seen} writes were acknowledged, and then none for {MAX_WRITE_GAP:?}"
             );
         }
         Ok(())
@@ -122,9 +122,9 @@ impl Load {
         inject().with_context(|| fault.to_owned())?;
         self.wait_served()
             .with_context(|| format!("after {fault}"))?;
-        let without = self.tell(fault, from);
+        let without = self.report(fault, from);
         ensure!(
-            expect == Expect::Outage || without < WITHOUT_WRITES_MAX,
+            expect == Expect::Outage || without < MAX_WRITE_GAP,
             "{fault}: {without:?} without writes"
         );
         Ok(without)
@@ -136,7 +136,7 @@ impl Load {
     }
 
     /// Prints the clients' statistics since `from`. Returns the longest time without writes.
-    pub(crate) fn tell(&self, fault: &str, from: u64) -> Duration {
+    pub(crate) fn report(&self, fault: &str, from: u64) -> Duration {
         let to = self.now();
         let (acknowledged, _) = self.clients.acknowledged(from, to);
         let lost = self.clients.lost(from, to);
@@ -156,7 +156,7 @@ impl Load {
     /// # Errors
     /// A member cannot be read, or the check fails.
     pub fn finish(self, endpoints: &[String]) -> Result<()> {
-        let verdict = self.clients.judge(endpoints, &self.runtime)?;
+        let verdict = self.clients.check(endpoints, &self.runtime)?;
         println!("{}: {verdict}", self.name);
         Ok(())
     }

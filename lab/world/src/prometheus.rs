@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 /// A minute takes a second.
-const HASTE: u64 = 60;
+const SPEEDUP: u64 = 60;
 
 /// The file with the scrape targets.
 const TARGETS: &str = "targets.json";
@@ -29,7 +29,7 @@ impl Prometheus {
         });
         let file = folder.join("prometheus.json");
         std::fs::write(&file, configuration.to_string())?;
-        std::fs::write(folder.join("rules.json"), hastened(rules).to_string())?;
+        std::fs::write(folder.join("rules.json"), speed_up(rules).to_string())?;
         std::fs::write(folder.join(TARGETS), targets.to_string())?;
         let process = Command::new("prometheus")
             .arg("--config.file")
@@ -55,8 +55,8 @@ impl Prometheus {
     }
 
     /// Queries its HTTP API.
-    pub fn asked(&self, path: &str) -> Result<Value> {
-        asked(&self.address, path, &[])
+    pub fn query(&self, path: &str) -> Result<Value> {
+        query_prometheus(&self.address, path, &[])
     }
 
     /// The names of the firing alerts with severity `page`.
@@ -66,7 +66,7 @@ impl Prometheus {
 
     /// The names of the firing alerts with one of these severities.
     pub fn firing(&self, severities: &[&str]) -> Result<Vec<String>> {
-        let told = self.asked("alerts")?;
+        let told = self.query("alerts")?;
         let told = told["alerts"].as_array().context("alerts")?.iter();
         let is_such = |it: &Value| severities.iter().any(|of| it["labels"]["severity"] == *of);
         let firing = told.filter(|it| it["state"] == "firing" && is_such(it));
@@ -83,7 +83,7 @@ impl Drop for Prometheus {
 }
 
 /// Queries the HTTP API of any Prometheus, and returns the `data` field.
-pub fn asked(address: &str, path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
+pub fn query_prometheus(address: &str, path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
     let parameters = parameters.iter();
     let parameters = parameters.map(|(name, value)| format!("{name}={value}"));
     let parameters = parameters.flat_map(|pair| ["--data-urlencode".to_owned(), pair]);
@@ -100,7 +100,7 @@ pub fn asked(address: &str, path: &str, parameters: &[(&str, &str)]) -> Result<V
 }
 
 /// Divides every duration in the rules by `SPEEDUP`.
-fn hastened(mut rules: Value) -> Value {
+fn speed_up(mut rules: Value) -> Value {
     match &mut rules {
         Value::Object(fields) => {
             for (name, value) in fields {
@@ -110,12 +110,12 @@ fn hastened(mut rules: Value) -> Value {
                     "expr" => text.map(ranges),
                     _ => None,
                 };
-                *value = changed.map_or_else(|| hastened(value.take()), Value::String);
+                *value = changed.map_or_else(|| speed_up(value.take()), Value::String);
             }
         }
         Value::Array(items) => {
             for item in items {
-                *item = hastened(item.take());
+                *item = speed_up(item.take());
             }
         }
         _ => {}
@@ -142,13 +142,13 @@ fn shorter(time: &str) -> String {
     });
     seconds.map_or_else(
         || time.to_owned(),
-        |seconds| format!("{}ms", seconds * 1000 / HASTE),
+        |seconds| format!("{}ms", seconds * 1000 / SPEEDUP),
     )
 }
 
 #[test]
-fn times_are_shorter_wherever_they_stand() {
+fn all_durations_are_scaled() {
     let rules = json!({ "interval": "30s", "rules": [{ "for": "1m", "expr": "a{b=~\"[0-9]+\"}[5m] > c[3d]" }] });
     let expected = json!({ "interval": "500ms", "rules": [{ "for": "1000ms", "expr": "a{b=~\"[0-9]+\"}[5000ms] > c[4320000ms]" }] });
-    assert_eq!(hastened(rules), expected);
+    assert_eq!(speed_up(rules), expected);
 }

@@ -24,7 +24,7 @@ impl Trust {
     ///
     /// # Errors
     /// The URL is not `https://HOST:PORT`.
-    pub fn of_curl(&self, endpoint: &str) -> Result<([String; 4], String)> {
+    pub fn curl_args(&self, endpoint: &str) -> Result<([String; 4], String)> {
         let address = endpoint.strip_prefix("https://").context("an https URL")?;
         let (host, port) = address.rsplit_once(':').context("a port")?;
         let options = [

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::{Crash, Forgetful, signal};
+use crate::{Crash, CrashFs, signal};
 
 /// One `quorate up` with its state folder. Stopped when dropped.
 pub struct Up {
@@ -201,7 +201,7 @@ impl Up {
     }
 
     /// Simulates a power loss: kills all members, drops unsynced data and waits for the restarts. Returns the unsynced bytes.
-    pub fn lose_power(&self, disk: &Forgetful, crash: Crash, deadline: Duration) -> Result<u64> {
+    pub fn lose_power(&self, disk: &CrashFs, crash: Crash, deadline: Duration) -> Result<u64> {
         let (up, members) = (self.pid().context("up runs")?, self.members()?);
         let pids: Vec<i32> = members.iter().map(|member| member.pid).collect();
         // Pause `up`, so that it restarts no member before the data is dropped.

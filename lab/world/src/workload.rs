@@ -9,11 +9,11 @@ pub trait Workload {
     ///
     /// # Errors
     /// When they cannot start.
-    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn AtWork>>;
+    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>>;
 }
 
 /// A running workload. Times are microseconds since it started.
-pub trait AtWork: Send + Sync {
+pub trait RunningWorkload: Send + Sync {
     /// Sends later operations to these base URLs.
     fn set_endpoints(&self, endpoints: Vec<String>);
 
@@ -35,5 +35,5 @@ pub trait AtWork: Send + Sync {
     ///
     /// # Errors
     /// A read fails, a guarantee was violated, or the checker fails its self-test.
-    fn judge(self: Box<Self>, endpoints: &[String], runtime: &Runtime) -> Result<String>;
+    fn check(self: Box<Self>, endpoints: &[String], runtime: &Runtime) -> Result<String>;
 }

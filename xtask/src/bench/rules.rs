@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use quorate_plan::slo::BUDGETS;
 use quorate_plan::{AnyKind, kinds};
-use quorate_world::{Up, asked};
+use quorate_world::{Up, query_prometheus};
 use serde_json::{Value, json};
 
 use super::out::Out;
@@ -212,7 +212,7 @@ impl Prometheus {
         let every = "prometheus_rule_group_interval_seconds";
         let begun = Instant::now();
         for query in BUDGETS {
-            asked(ADDRESS, "query", &[("query", query)])?;
+            query_prometheus(ADDRESS, "query", &[("query", query)])?;
         }
         let budgets = begun.elapsed();
         Ok(format!(
@@ -228,7 +228,7 @@ impl Prometheus {
 }
 
 fn number(query: &str) -> Result<f64> {
-    let answer: Value = asked(ADDRESS, "query", &[("query", query)])?;
+    let answer: Value = query_prometheus(ADDRESS, "query", &[("query", query)])?;
     let value = answer["result"][0]["value"][1].as_str();
     let value = value.with_context(|| format!("{query} has no answer"))?;
     Ok(value.parse()?)

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use quorate_world::Load;
-use quorate_world::raft_cluster::canary::{Canary, Moment, Site};
+use quorate_world::raft_cluster::canary::{Canary, CanaryHost, KillPoint};
 use serde_json::{Value, json};
 
 use crate::cluster::{cluster as controlled, foreign, run, skipped};
@@ -29,14 +29,18 @@ pub fn argo_rollouts_is_installed() -> Result<()> {
 pub fn builds_are_judged(
     demo: &Demo,
     load: &Load,
-    kills: Moment,
+    kills: KillPoint,
     failed_analyses: usize,
     give: impl FnOnce(&mut Canary<'_>) -> Result<()>,
 ) -> Result<()> {
     let site = &mut &*demo;
     let judged = || {
         demo.window(load, "builds are judged", || {
-            give(&mut Canary { site, load, kills })
+            give(&mut Canary {
+                host: site,
+                load,
+                kill_at: kills,
+            })
         })
     };
     if foreign().is_some() {
@@ -53,7 +57,7 @@ pub fn builds_are_judged(
     Ok(())
 }
 
-impl Site for &Demo {
+impl CanaryHost for &Demo {
     fn resource(&self) -> Result<Value> {
         self.cluster.get(&[self.kind, self.name])
     }
@@ -62,8 +66,8 @@ impl Site for &Demo {
         self.cluster.get(&["pods", "-l", &self.selector()])
     }
 
-    fn ask_for(&mut self, spec: &Value) -> Result<()> {
-        self.patch(spec)
+    fn patch(&mut self, spec: &Value) -> Result<()> {
+        crate::resource::Resource::patch(self, spec)
     }
 
     fn kill_operator(&mut self) -> Result<()> {

@@ -38,7 +38,7 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     };
     let clients = Clients {
         // The cluster has the same two cores.
-        rest: Duration::from_millis(40),
+        pause: Duration::from_millis(40),
         nameserver: Some(NAMESERVER.into()),
     };
     Resident::begin(demo, ways, clients)

@@ -45,7 +45,7 @@ pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
     let options = ClientOptions {
         trust: Some(trust),
         // The cluster has the same two cores.
-        rest: Duration::from_millis(40),
+        pause: Duration::from_millis(40),
         ..ClientOptions::default()
     };
     let load = Load::start("secure", secure.endpoints()?, options)?;

@@ -37,9 +37,9 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     };
     let numbers = Numbers {
         // The cluster has the same two cores.
-        rest: Duration::from_millis(100),
+        pause: Duration::from_millis(100),
         nameserver: Some(NAMESERVER.into()),
-        looks_every: Duration::from_secs(1),
+        poll_interval: Duration::from_secs(1),
     };
     Resident::begin(demo, ways, numbers)
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::raft_cluster::ClientOptions;
-use quorate_world::{Load, condition, signal, soaks};
+use quorate_world::{Load, condition, is_soak, signal};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -54,7 +54,7 @@ impl Demo {
     pub fn load(&self) -> Result<Load> {
         let options = ClientOptions {
             clients: 24,
-            rest: Duration::from_millis(if soaks() { 20 } else { 100 }),
+            pause: Duration::from_millis(if is_soak() { 20 } else { 100 }),
             ..ClientOptions::default()
         };
         Load::start(self.name, self.endpoints()?, options)

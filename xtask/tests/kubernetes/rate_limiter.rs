@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_world::rate_limiter::{Questions, owners, spec};
+use quorate_world::rate_limiter::{RateLimitWorkload, owners, spec};
 use serde_json::json;
 
 use crate::cache::{NAMESPACE, a_pod_hears};
@@ -35,9 +35,9 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         suffer: |demo| one_by_itself_scales_where_that_is_asked_for(&demo.resource.cluster),
         delete: Resource::delete,
     };
-    let questions = Questions {
+    let questions = RateLimitWorkload {
         // The cluster has the same two cores.
-        rest: Duration::from_millis(200),
+        pause: Duration::from_millis(200),
         faults: FAULTS,
     };
     Resident::begin(demo, ways, questions)

@@ -90,24 +90,24 @@ fn install_operator(cluster: &Cluster, crds: &str, manifest: &str) -> Result<()>
 fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Load)>> {
     let nameserver = Some(NAMESERVER.into());
     let raft_clients = ClientOptions {
-        rest: REST,
+        pause: REST,
         ..ClientOptions::default()
     };
     let cache_spec = json!({
         "mode": "Cluster", "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
     });
     let cache_clients = cache::Clients {
-        rest: REST / 2,
+        pause: REST / 2,
         nameserver,
     };
-    let limiter_clients = rate_limiter::Questions {
-        rest: 2 * REST,
+    let limiter_clients = rate_limiter::RateLimitWorkload {
+        pause: 2 * REST,
         faults: 0,
     };
     let log_clients = commit_log::Numbers {
-        rest: REST,
+        pause: REST,
         nameserver,
-        looks_every: Duration::from_secs(1),
+        poll_interval: Duration::from_secs(1),
     };
     let (at, limiter_spec) = ((cluster, build), rate_limiter::spec());
     let started = [

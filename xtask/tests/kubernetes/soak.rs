@@ -2,7 +2,7 @@
 //! root, after `.ci/e2e` has built. Measurements stand in `figures` and `many`.
 
 use anyhow::Result;
-use quorate_world::raft_cluster::canary::{BAD, GOOD, Moment, image};
+use quorate_world::raft_cluster::canary::{BAD, GOOD, KillPoint, image};
 
 use crate::analyses::{argo_rollouts_is_installed, builds_are_judged};
 use crate::audit::rights_are_the_least;
@@ -79,12 +79,12 @@ fn argo_rollouts_judges_each_build() -> Result<()> {
     the_operator_is_installed(&cluster)?;
     load_build(GOOD)?;
     BAD.iter().try_for_each(|(build, _)| load_build(build))?;
-    for (run, kills) in Moment::ALL.into_iter().enumerate() {
+    for (run, kills) in KillPoint::ALL.into_iter().enumerate() {
         on_one_of_its_own(&cluster.make(&format!("run-{run}"))?, |demo, load| {
             // An analysis fails for the build that returns errors and for the slow one.
             builds_are_judged(demo, load, kills, 2, |tried| {
-                BAD.iter().try_for_each(|bad| tried.is_taken_back(*bad))?;
-                tried.goes_through()
+                BAD.iter().try_for_each(|bad| tried.expect_rollback(*bad))?;
+                tried.expect_promotion()
             })
         })?;
     }

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use quorate_world::Load;
-use quorate_world::raft_cluster::canary::{self, Moment};
+use quorate_world::raft_cluster::canary::{self, KillPoint};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -181,10 +181,10 @@ fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load, tier: Tier) 
         Tier::Fast => 1,
         Tier::Soak => 2,
     };
-    builds_are_judged(demo, load, Moment::Judged, builds, |tried| {
+    builds_are_judged(demo, load, KillPoint::Analysed, builds, |tried| {
         canary::BAD[..builds].iter().try_for_each(|bad| {
             load_build(bad.0)?;
-            tried.is_taken_back(*bad)
+            tried.expect_rollback(*bad)
         })
     })
 }

@@ -1,7 +1,7 @@
 //! The rules that the operator applies, in a real Prometheus: somebody is told of a real fault, and that it is over.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Load, Prometheus, asked, signal};
+use quorate_world::{Load, Prometheus, query_prometheus, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -35,7 +35,7 @@ pub fn a_page_is_told_and_ends(demo: &Demo) -> Result<()> {
 
 fn nobody_leads(demo: &Demo, prometheus: &Prometheus) -> Result<()> {
     wait("its series are there", || {
-        let found = prometheus.asked("query?query=quorate_group_groups_led")?;
+        let found = prometheus.query("query?query=quorate_group_groups_led")?;
         let series = found["result"].as_array().map_or(0, Vec::len);
         Ok((series == 3).then_some(()))
     })?;
@@ -147,7 +147,7 @@ fn schedule_asks(demo: &Demo) -> Result<()> {
     let query = arguments.find_map(|argument| argument.as_str()?.strip_prefix("query="));
     let here = format!("{}/", demo.cluster.namespace);
     let query = query.context("its query")?.replace("default/", &here);
-    asked(PROMETHEUS, "query", &[("query", &query)]).map(drop)
+    query_prometheus(PROMETHEUS, "query", &[("query", &query)]).map(drop)
 }
 
 /// Does something while a Prometheus follows the PrometheusRule that the operator has made.

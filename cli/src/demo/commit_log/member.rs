@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use quorate_kafka::apis::*;
-use quorate_kafka::{CONSUMERS, ErrorCode, share, shared, subscription};
+use quorate_kafka::{
+    CONSUMER_PROTOCOL_TYPE, ErrorCode, assigned_partitions, encode_assignment, encode_subscription,
+};
 
 use super::topic::{Spot, TOPIC, beginnings, read_on};
 use crate::commit_log::client::Client;
@@ -129,10 +131,10 @@ impl<'a> Member<'a> {
             group: GROUP.into(),
             session_timeout_ms: SESSION_MS,
             member: self.id.clone(),
-            kind: CONSUMERS.into(),
+            protocol_type: CONSUMER_PROTOCOL_TYPE.into(),
             protocols: vec![JoinProtocol {
                 name: "roundrobin".into(),
-                metadata: subscription(vec![TOPIC.into()]),
+                metadata: encode_subscription(vec![TOPIC.into()]),
             }],
             ..JoinGroupRequest::default()
         };
@@ -146,7 +148,7 @@ impl<'a> Member<'a> {
         let members = joined.members.len();
         let assignments = (0..).zip(joined.members).map(|(first, one)| Assignment {
             member: one.member,
-            part: share(vec![topic((first..partitions as i32).step_by(members))]),
+            assignment: encode_assignment(vec![topic((first..partitions as i32).step_by(members))]),
         });
         let sync = SyncGroupRequest {
             group: GROUP.into(),
@@ -157,7 +159,10 @@ impl<'a> Member<'a> {
         };
         let synced = self.client.ask(self.coordinator, 2, &sync)?;
         fine(synced.error)?;
-        Ok(shared(&synced.part).into_iter().map(|one| one.1).collect())
+        Ok(assigned_partitions(&synced.assignment)
+            .into_iter()
+            .map(|one| one.1)
+            .collect())
     }
 
     /// Goes on where the group was.
@@ -198,8 +203,8 @@ impl<'a> Member<'a> {
     }
 }
 
-fn topic(partitions: impl Iterator<Item = i32>) -> OffsetTopic {
-    OffsetTopic {
+fn topic(partitions: impl Iterator<Item = i32>) -> TopicPartitions {
+    TopicPartitions {
         name: TOPIC.into(),
         partitions: partitions.collect(),
     }

@@ -62,7 +62,7 @@ pub async fn wait<T: Send + 'static>(
 
 /// Makes it, with these settings.
 pub async fn create(scene: &Scene, partitions: i32, settings: &[(&str, &str)]) -> Result<()> {
-    let settings = settings.iter().map(|(name, value)| NewSetting {
+    let settings = settings.iter().map(|(name, value)| ConfigEntry {
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
     });
@@ -118,7 +118,7 @@ async fn wait_led(
 
 /// Once every broker has all of that partition.
 pub async fn wait_in_sync(scene: &Scene) -> Result<Leader> {
-    let have_all = |first: &MetadataPartition| first.in_sync.len() == BROKERS;
+    let have_all = |first: &MetadataPartition| first.isr.len() == BROKERS;
     wait_led(scene, "all replicas are in sync", have_all).await
 }
 
@@ -143,7 +143,7 @@ pub fn beginnings(client: &mut Client) -> Result<Vec<Place>> {
 pub fn read_on(client: &mut Client, places: &mut [Place]) -> Result<BTreeMap<Spot, Record>> {
     let mut records = BTreeMap::new();
     read(client, places, 50, |place, batch| {
-        let is_read = batch.each(MOST_UNPACKED, |record, _| {
+        let is_read = batch.for_each_record(MOST_UNPACKED, |record, _| {
             if record.offset >= place.next {
                 let owned = |part: Option<&[u8]>| part.map(<[u8]>::to_vec);
                 let spot = (place.index, record.offset);

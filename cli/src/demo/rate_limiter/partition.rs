@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use anyhow::{Context, ensure};
-use quorate_faults::Cut;
+use quorate_faults::NetworkPartition;
 use serde_json::{Value, json};
 
 use super::client::{allowed, post};
@@ -63,7 +63,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         "each of {USERS} users may ask {LIMIT} times an hour"
     ));
     scene.watch(5).await;
-    let cut = Cut::between(addresses[0], &addresses[1..])?;
+    let cut = NetworkPartition::between(addresses[0], &addresses[1..])?;
     scene.say(format!(
         "{} does not reach the others any more, nor they it",
         addresses[0]

@@ -1,7 +1,7 @@
 //! One shard of three members under the faults that are no kill: whatever is acknowledged meanwhile is so by who took over.
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Crash, Cut, Expect, Forgetful, Load, signal};
+use quorate_world::{Crash, CrashFs, Expect, Load, NetworkPartition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -25,7 +25,7 @@ fn what_replicas_acknowledged_outlives_a_pause_a_cut_and_an_upgrade() -> Result<
     load.window("primary stopped", Expect::Service, || {
         signal(stopped.pid, Signal::STOP)?;
         let served =
-            wait_succeeded(&cache, 0, &stopped.name).and_then(|()| load.wait_served_meanwhile());
+            wait_succeeded(&cache, 0, &stopped.name).and_then(|()| load.wait_served_during_fault());
         signal(stopped.pid, Signal::CONT)?;
         served?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)
@@ -62,12 +62,12 @@ fn what_a_primary_acknowledged_outlives_an_upgrade_and_not_a_cut() -> Result<()>
 fn a_cache_serves_on_full_disks_and_begins_empty_after_a_loss_of_power() -> Result<()> {
     let _turn = turn();
     let folder = tempfile::tempdir()?;
-    let disk = Forgetful::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
+    let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let cache = Cache::of(&spec("Replica"), folder)?;
     let load = cache.load()?;
     load.window("no space on any disk", Expect::Service, || {
         disk.set_capacity(0);
-        load.wait_served_meanwhile()
+        load.wait_served_during_fault()
     })?;
     let killed = [primary(&cache, 0)?];
     load.window("primary killed, then space again", Expect::Outage, || {
@@ -101,9 +101,9 @@ fn cut_off(cache: &Cache, load: &Load) -> Result<()> {
     let all = cache.up.members()?.into_iter().map(|member| member.address);
     let others: Vec<_> = all.filter(|address| *address != old.address).collect();
     load.window("primary cut off", Expect::Service, || {
-        let cut = Cut::between(old.address, &others)?;
+        let cut = NetworkPartition::between(old.address, &others)?;
         wait_succeeded(cache, 0, &old.name)?;
-        load.wait_served_meanwhile()?;
+        load.wait_served_during_fault()?;
         cut.heal()?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)
     })?;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
-use quorate_world::soaks;
+use quorate_world::is_soak;
 use serde_json::json;
 
 use super::{Cache, KIND};
@@ -158,7 +158,7 @@ fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
     let (members, endpoints) = (cache.up.members()?, cache.up.endpoints(KIND, "demo")?);
     ensure!(members.len() == LOADS.len() && endpoints.len() == LOADS.len());
     let begun = Instant::now();
-    let is_over = |round: usize| match soaks() {
+    let is_over = |round: usize| match is_soak() {
         true => begun.elapsed() >= LONG,
         false => round >= ROUNDS,
     };

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::commit_log::TOPIC;
-use quorate_world::{Expect, Member, signal, soaks};
+use quorate_world::{Expect, Member, is_soak, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -85,7 +85,7 @@ fn brokers_that_are_killed_or_restarted_lose_nothing_and_clients_go_on() -> Resu
     log.wait_in_sync(&addresses)?;
     let seconds = begun.elapsed().as_secs_f64();
     println!("commit log: one broker became {BROKERS}, which have everything, in {seconds:.1} s");
-    for _ in 0..if soaks() { 20 } else { 3 } {
+    for _ in 0..if is_soak() { 20 } else { 3 } {
         let leader = log.wait_in_sync(&addresses)?;
         load.window(&format!("leader {leader} killed"), Expect::Service, || {
             signal(log.broker(leader)?.pid, Signal::KILL)?;

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::commit_log::TOPIC;
-use quorate_world::{Crash, Cut, Expect, Forgetful, Load, condition, signal};
+use quorate_world::{Crash, CrashFs, Expect, Load, NetworkPartition, condition, signal};
 use rustix::process::Signal;
 
 use super::brokers::BROKERS;
@@ -51,7 +51,7 @@ fn records_outlive_a_leader_that_is_stopped_or_cut_off() -> Result<()> {
         signal(pid, Signal::STOP)?;
         let served = log
             .wait_succeeded(leader)
-            .and_then(|()| load.wait_served_meanwhile());
+            .and_then(|()| load.wait_served_during_fault());
         signal(pid, Signal::CONT)?;
         served?;
         log.wait_well(&addresses)
@@ -60,9 +60,10 @@ fn records_outlive_a_leader_that_is_stopped_or_cut_off() -> Result<()> {
     load.window("leader cut off from the others", Expect::Service, || {
         let own = log.broker(leader)?.address;
         let all = log.up.members()?.into_iter().map(|member| member.address);
-        let cut = Cut::between(own, &all.filter(|one| *one != own).collect::<Vec<_>>())?;
+        let cut =
+            NetworkPartition::between(own, &all.filter(|one| *one != own).collect::<Vec<_>>())?;
         log.wait_succeeded(leader)?;
-        load.wait_served_meanwhile()?;
+        load.wait_served_during_fault()?;
         cut.heal()?;
         log.wait_well(&addresses)
     })?;
@@ -74,7 +75,7 @@ fn records_outlive_a_leader_that_is_stopped_or_cut_off() -> Result<()> {
 fn records_outlive_full_disks_and_the_loss_of_all_power() -> Result<()> {
     let _turn = turn();
     let folder = tempfile::tempdir()?;
-    let disk = Forgetful::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
+    let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let log = Log::of_several(folder)?;
     let (load, addresses) = log.loaded()?;
     for crash in [Crash::Lose, Crash::Tear(7), Crash::Tear(8)] {
@@ -140,7 +141,7 @@ fn a_segment_that_is_damaged_or_cut_short_is_fetched_anew() -> Result<()> {
 fn an_only_replica_whose_end_is_damaged_with_the_power_is_out_of_use_and_says_so() -> Result<()> {
     let _turn = turn();
     let folder = tempfile::tempdir()?;
-    let disk = Forgetful::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
+    let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let log = Log::start(EXAMPLE, folder)?;
     let kcat = format!("kcat -b {} -p 0", log.addresses()?);
     log.paste(&[&format!("seq 0 8 | {kcat} -P -t harmed")])?;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::commit_log::{Numbers, TOPIC};
-use quorate_world::{Expect, Load, Up, certificates, signal, soaks};
+use quorate_world::{Expect, Load, Up, certificates, is_soak, signal};
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
@@ -103,7 +103,7 @@ fn a_killed_broker_loses_nothing_acknowledged_and_groups_go_on() -> Result<()> {
     log.wait_tried()?;
     let load = log.load()?;
     ensure!(log.read_on(&log.addresses()?)? == numbers(0..READ));
-    for kill in 1..=if soaks() { 20 } else { 2 } {
+    for kill in 1..=if is_soak() { 20 } else { 2 } {
         if kill % 3 == 0 {
             std::thread::sleep(LONG_ENOUGH);
         }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 pub use quorate_world::raft_cluster::KIND;
 use quorate_world::raft_cluster::{self, ClientOptions};
-use quorate_world::{Expect, Forgetful, Load, Member, Up};
+use quorate_world::{CrashFs, Expect, Load, Member, Up};
 use tempfile::TempDir;
 
 use crate::turn::{quorate, turn};
@@ -74,9 +74,9 @@ impl Cluster {
         spec: &Spec,
         arguments: &[&str],
         capacity: u64,
-    ) -> Result<(Self, Forgetful)> {
+    ) -> Result<(Self, CrashFs)> {
         let (turn, folder) = (turn(), tempfile::tempdir()?);
-        let disk = Forgetful::mount(&folder.path().join("state/volumes"), capacity)?;
+        let disk = CrashFs::mount(&folder.path().join("state/volumes"), capacity)?;
         let cluster = Self::start_in(name, spec, arguments, folder, turn)?;
         Ok((cluster, disk))
     }
@@ -184,7 +184,7 @@ impl Cluster {
 
     /// See [`Load::wait_served_meanwhile`].
     pub fn wait_served(&self) -> Result<()> {
-        self.load.wait_served_meanwhile()
+        self.load.wait_served_during_fault()
     }
 
     /// One fault in which the group serves on, see [`Load::window`]: `inject` returns when it is over and repaired.

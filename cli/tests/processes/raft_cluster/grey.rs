@@ -8,14 +8,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::{Fault, Forgetful, Member, condition, signal};
+use quorate_world::{CrashFs, Fault, Member, condition, signal};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 /// Below the reserve of free space, and more than is written while the fault lasts.
-const LITTLE_ROOM: Fault = Fault::Room(48 << 20);
+const LITTLE_ROOM: Fault = Fault::FreeSpace(48 << 20);
 /// What a write and an fsync take on a slow disk, each.
 const SLOW: Fault = Fault::Slow(Duration::from_millis(100));
 /// Of these times a process on a slow core runs for the first and stands for the second.
@@ -31,11 +31,11 @@ fn wait_relieved(cluster: &Cluster, old: &Member) -> Result<()> {
 }
 
 /// The leader's disk gets a fault, and the resource says so.
-fn ail(cluster: &mut Cluster, disk: &Forgetful, fault: Fault, reasons: &[&str]) -> Result<()> {
+fn ail(cluster: &mut Cluster, disk: &CrashFs, fault: Fault, reasons: &[&str]) -> Result<()> {
     cluster.window(&format!("the leader's disk: {fault:?}"), |cluster| {
         let old = cluster.leader()?;
         let volume: PathBuf = ["default", &format!("data-{}", old.name)].iter().collect();
-        disk.ail(&volume, fault)?;
+        disk.inject(&volume, fault)?;
         wait_relieved(cluster, &old)?;
         cluster.up.wait("the resource says so", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
@@ -44,7 +44,7 @@ fn ail(cluster: &mut Cluster, disk: &Forgetful, fault: Fault, reasons: &[&str]) 
             ensure!(said, "{degraded:?}");
             Ok(true)
         })?;
-        disk.mend();
+        disk.heal();
         cluster.wait_ready(DEADLINE)
     })
 }
@@ -53,9 +53,9 @@ fn ail(cluster: &mut Cluster, disk: &Forgetful, fault: Fault, reasons: &[&str]) 
 fn a_leader_whose_disk_is_frozen_or_full_gives_way() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("grey", &spec, &[], CAPACITY_BYTES)?;
-    let result = ail(&mut cluster, &disk, Fault::Held, &["DiskStalled"])
+    let result = ail(&mut cluster, &disk, Fault::Frozen, &["DiskStalled"])
         .and_then(|()| ail(&mut cluster, &disk, LITTLE_ROOM, &["DiskFull"]));
-    disk.mend();
+    disk.heal();
     cluster.finish_after(result)
 }
 
@@ -76,7 +76,7 @@ fn a_leader_whose_disk_fails_or_is_slow_or_whose_core_is_gives_way() -> Result<(
                 cluster.wait_ready(DEADLINE)
             })
         });
-    disk.mend();
+    disk.heal();
     cluster.finish_after(result)
 }
 

@@ -1,7 +1,7 @@
 //! Members killed, stopped and cut off.
 
 use anyhow::{Result, ensure};
-use quorate_world::{Cut, signal};
+use quorate_world::{NetworkPartition, signal};
 use rustix::process::Signal;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
@@ -54,7 +54,7 @@ fn the_leader_is_cut_off_and_healed() -> Result<()> {
     let leader = cluster.leader()?;
     let others = cluster.addresses_but(&leader)?;
     cluster.window("leader cut off", |cluster| {
-        let cut = Cut::between(leader.address, &others)?;
+        let cut = NetworkPartition::between(leader.address, &others)?;
         cluster.up.wait("another leads", DEADLINE, || {
             let resource = cluster.up.get(KIND, &cluster.name)?;
             let now = resource["status"]["leader"]

@@ -4,8 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_world::rate_limiter::{LIMIT, Questions, add, allowed, allowed_by, owners, spec};
-use quorate_world::{Crash, Cut, Expect, Fault, Forgetful, Load, Member, Up, condition, signal};
+use quorate_world::rate_limiter::{
+    LIMIT, RateLimitWorkload, add, allowed, allowed_by, owners, spec,
+};
+use quorate_world::{
+    Crash, CrashFs, Expect, Fault, Load, Member, NetworkPartition, Up, condition, signal,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -52,7 +56,10 @@ impl Limiter {
         let load = Load::start(
             "rate limiter",
             up.endpoints(KIND, "demo")?,
-            Questions { rest, faults },
+            RateLimitWorkload {
+                pause: rest,
+                faults,
+            },
         )?;
         Ok(Self { load, up })
     }
@@ -149,7 +156,7 @@ fn volume(member: &Member) -> PathBuf {
 }
 
 /// Until each has written its counters anew.
-fn wait_written(up: &Up, disk: &Forgetful) -> Result<()> {
+fn wait_written(up: &Up, disk: &CrashFs) -> Result<()> {
     let find = format!(
         "find {} -ignore_readdir_race -name counters",
         disk.path().display()
@@ -164,7 +171,7 @@ fn wait_written(up: &Up, disk: &Forgetful) -> Result<()> {
 #[ignore = "takes minutes: make soak PART=processes"]
 fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
     let (_turn, folder) = (turn(), tempfile::tempdir()?);
-    let disk = Forgetful::mount(&folder.path().join("state/volumes"), 4 << 30)?;
+    let disk = CrashFs::mount(&folder.path().join("state/volumes"), 4 << 30)?;
     let limiter = Limiter::start(&folder, 5)?;
     let (up, members) = (&limiter.up, limiter.up.members()?);
     wait_written(up, &disk)?;
@@ -172,16 +179,16 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
         signal(members[0].pid, Signal::STOP)?;
         limiter
             .load
-            .wait_served_meanwhile()
+            .wait_served_during_fault()
             .and(signal(members[0].pid, Signal::CONT))
     })?;
     wait_written(up, &disk)?;
     limiter.suffer("one is cut off", || {
-        let cut = Cut::between(
+        let cut = NetworkPartition::between(
             members[1].address,
             &[members[0].address, members[2].address],
         )?;
-        limiter.load.wait_served_meanwhile()?;
+        limiter.load.wait_served_during_fault()?;
         cut.heal()
     })?;
     up.wait(
@@ -200,9 +207,9 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
     limiter.suffer("all disks are full", || {
         members
             .iter()
-            .try_for_each(|it| disk.ail(&volume(it), Fault::Room(0)))?;
-        let borne = limiter.load.wait_served_meanwhile();
-        disk.mend();
+            .try_for_each(|it| disk.inject(&volume(it), Fault::FreeSpace(0)))?;
+        let borne = limiter.load.wait_served_during_fault();
+        disk.heal();
         borne
     })?;
     wait_written(up, &disk)?;
@@ -247,7 +254,10 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
     let up = start(folder.path(), &spec())?;
     let members = up.members()?;
     let [a, b, c] = [0, 1, 2].map(|at| members[at].address);
-    let _cuts = [Cut::between(a, &[b, c])?, Cut::between(b, &[c])?];
+    let _cuts = [
+        NetworkPartition::between(a, &[b, c])?,
+        NetworkPartition::between(b, &[c])?,
+    ];
     up.wait("the resource says so", DEADLINE, || {
         let resource = up.get(KIND, "demo")?;
         let ready = condition(&resource, "Ready");

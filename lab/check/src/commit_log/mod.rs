@@ -8,44 +8,55 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// A partition and an offset in it.
-pub type Spot = (i32, i64);
+pub type RecordPosition = (i32, i64);
 
 /// A violation of the log's guarantees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Anomaly {
     /// One offset was observed with two values.
-    TwoValues(Spot, u64, u64),
+    InconsistentOffset(RecordPosition, u64, u64),
     /// One value was observed at two offsets.
-    Duplicated(u64, Spot, Spot),
+    Duplicated(u64, RecordPosition, RecordPosition),
     /// A producer's record is not after its previous one, which is at the given offset.
-    Reordered(Spot, i64),
+    Reordered(RecordPosition, i64),
     /// A consumer skipped a record that had been observed here.
-    Lost(Spot),
+    Lost(RecordPosition),
     /// A consumer got this record instead of the one at the given offset.
-    NotContiguous(Spot, i64),
+    NotContiguous(RecordPosition, i64),
     /// The partition ends here, although records were acknowledged up to the given offset.
-    Unseen(Spot, i64),
+    Unseen(RecordPosition, i64),
 }
 
 impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::TwoValues(spot, was, is) => {
-                write!(f, "inconsistent offset: {spot:?} had value {was} and now has {is}")
+            Self::InconsistentOffset(position, was, is) => {
+                write!(
+                    f,
+                    "inconsistent offset: {position:?} had value {was} and now has {is}"
+                )
             }
             Self::Duplicated(value, one, other) => {
                 write!(f, "duplicate: value {value} is at {one:?} and at {other:?}")
             }
-            Self::Reordered(spot, before) => {
-                write!(f, "reordered: {spot:?} was written after offset {before}")
+            Self::Reordered(position, before) => {
+                write!(
+                    f,
+                    "reordered: {position:?} was written after offset {before}"
+                )
             }
-            Self::Lost(spot) => write!(f, "lost write: {spot:?} was observed and later skipped"),
-            Self::NotContiguous(spot, next) => {
-                write!(f, "non-contiguous read: got {spot:?}, expected offset {next}")
+            Self::Lost(position) => {
+                write!(f, "lost write: {position:?} was observed and later skipped")
             }
-            Self::Unseen(spot, end) => write!(
+            Self::NotContiguous(position, next) => {
+                write!(
+                    f,
+                    "non-contiguous read: got {position:?}, expected offset {next}"
+                )
+            }
+            Self::Unseen(position, end) => write!(
                 f,
-                "lost write: the log ends at {spot:?}, but was acknowledged up to {end}"
+                "lost write: the log ends at {position:?}, but was acknowledged up to {end}"
             ),
         }
     }
@@ -55,16 +66,16 @@ impl std::error::Error for Anomaly {}
 
 /// The observations of one topic.
 #[derive(Debug, Default)]
-pub struct Records {
+pub struct LogChecker {
     /// Whether consumers may skip superseded records.
     is_compacted: bool,
-    values: BTreeMap<Spot, u64>,
-    spots: BTreeMap<u64, Spot>,
+    values: BTreeMap<RecordPosition, u64>,
+    positions: BTreeMap<u64, RecordPosition>,
     /// The last offset that was acknowledged, by partition and producer.
     acknowledged: BTreeMap<(i32, usize), i64>,
 }
 
-impl Records {
+impl LogChecker {
     /// Creates a checker for a compacted or an ordinary topic.
     #[must_use]
     pub fn new(is_compacted: bool) -> Self {
@@ -78,10 +89,15 @@ impl Records {
     ///
     /// # Errors
     /// The offset has another value, or is out of order.
-    pub fn acknowledged(&mut self, producer: usize, spot: Spot, value: u64) -> Result<(), Anomaly> {
-        self.note(spot, value)?;
-        match self.acknowledged.insert((spot.0, producer), spot.1) {
-            Some(before) if before >= spot.1 => Err(Anomaly::Reordered(spot, before)),
+    pub fn acknowledged(
+        &mut self,
+        producer: usize,
+        position: RecordPosition,
+        value: u64,
+    ) -> Result<(), Anomaly> {
+        self.observe(position, value)?;
+        match self.acknowledged.insert((position.0, producer), position.1) {
+            Some(before) if before >= position.1 => Err(Anomaly::Reordered(position, before)),
             _ => Ok(()),
         }
     }
@@ -90,26 +106,26 @@ impl Records {
     ///
     /// # Errors
     /// The record is not the next one, or the offset has another value.
-    pub fn read(&mut self, next: i64, spot: Spot, value: u64) -> Result<(), Anomaly> {
-        if spot.1 < next {
-            return Err(Anomaly::NotContiguous(spot, next));
+    pub fn read(&mut self, next: i64, position: RecordPosition, value: u64) -> Result<(), Anomaly> {
+        if position.1 < next {
+            return Err(Anomaly::NotContiguous(position, next));
         }
-        if spot.1 > next && !self.is_compacted {
-            let known = self.values.range((spot.0, next)..spot).next();
-            let gap = Anomaly::NotContiguous(spot, next);
+        if position.1 > next && !self.is_compacted {
+            let known = self.values.range((position.0, next)..position).next();
+            let gap = Anomaly::NotContiguous(position, next);
             return Err(known.map_or(gap, |(known, _)| Anomaly::Lost(*known)));
         }
-        self.note(spot, value)
+        self.observe(position, value)
     }
 
     /// Checks that a value that was written once has only one offset.
     ///
     /// # Errors
     /// The value was also read at another offset.
-    pub fn once(&mut self, spot: Spot, value: u64) -> Result<(), Anomaly> {
-        match *self.spots.entry(value).or_insert(spot) {
-            known if known == spot => Ok(()),
-            known => Err(Anomaly::Duplicated(value, known, spot)),
+    pub fn check_unique(&mut self, position: RecordPosition, value: u64) -> Result<(), Anomaly> {
+        match *self.positions.entry(value).or_insert(position) {
+            known if known == position => Ok(()),
+            known => Err(Anomaly::Duplicated(value, known, position)),
         }
     }
 
@@ -117,7 +133,7 @@ impl Records {
     ///
     /// # Errors
     /// Records beyond it were acknowledged.
-    pub fn ends_at(&self, end: Spot) -> Result<(), Anomaly> {
+    pub fn check_end(&self, end: RecordPosition) -> Result<(), Anomaly> {
         let of_all = self.acknowledged.range((end.0, 0)..=(end.0, usize::MAX));
         match of_all.map(|(_, last)| last + 1).max() {
             Some(acknowledged) if acknowledged > end.1 => Err(Anomaly::Unseen(end, acknowledged)),
@@ -126,15 +142,15 @@ impl Records {
     }
 
     /// All observed offsets and values of a partition, in order.
-    pub fn of(&self, partition: i32) -> impl Iterator<Item = (i64, u64)> {
+    pub fn observed(&self, partition: i32) -> impl Iterator<Item = (i64, u64)> {
         let values = self.values.range((partition, 0)..=(partition, i64::MAX));
-        values.map(|(spot, value)| (spot.1, *value))
+        values.map(|(position, value)| (position.1, *value))
     }
 
-    fn note(&mut self, spot: Spot, value: u64) -> Result<(), Anomaly> {
-        match *self.values.entry(spot).or_insert(value) {
+    fn observe(&mut self, position: RecordPosition, value: u64) -> Result<(), Anomaly> {
+        match *self.values.entry(position).or_insert(value) {
             known if known == value => Ok(()),
-            known => Err(Anomaly::TwoValues(spot, known, value)),
+            known => Err(Anomaly::InconsistentOffset(position, known, value)),
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Disk fault injection. A passthrough FUSE file system is mounted over a folder, and can delay or fail operations in it. Data
 //! goes to the underlying folder and remains there after unmounting.
 
-mod ail;
+mod fault;
 mod mount;
 mod nodes;
 mod shared;
 
-pub use ail::{Ail, Ailing, Symptom};
-pub use mount::{Disks, abandoned};
+pub use fault::{DiskFault, DiskFaultGuard, FaultEffect};
+pub use mount::{FaultFs, unmount_if_stale};
 
 #[cfg(test)]
 mod tests {
@@ -24,9 +24,9 @@ mod tests {
         file.sync_all()
     }
 
-    fn ail(methods: &[&str], symptom: Symptom) -> Ail {
+    fn ail(methods: &[&str], symptom: FaultEffect) -> DiskFault {
         let methods = methods.iter().map(|name| (*name).to_owned());
-        Ail {
+        DiskFault {
             folders: vec!["n/a".into()],
             methods: methods.collect(),
             symptom,
@@ -34,42 +34,42 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_ails_alone_and_for_as_long_as_somebody_wants_it() {
+    fn fault_affects_only_its_folder_while_the_guard_lives() {
         let folder = tempfile::tempdir().unwrap();
         let at = folder.path();
         let (a, b) = (at.join("n/a/f"), at.join("n/b/f"));
         fs::create_dir_all(at.join("n/a")).unwrap();
-        let fails = ail(&["write"], Symptom::Fails(5));
-        let error = Ailing::begin(at, &fails).unwrap_err();
+        let fails = ail(&["write"], FaultEffect::Fails(5));
+        let error = DiskFaultGuard::inject(at, &fails).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::NotFound, "nothing is mounted");
 
-        let disks = Disks::mount(at).unwrap();
+        let disks = FaultFs::mount(at).unwrap();
         fs::create_dir(at.join("n/b")).unwrap();
         append(&a, "1").unwrap();
-        let ailing = Ailing::begin(at, &fails).unwrap();
+        let guard = DiskFaultGuard::inject(at, &fails).unwrap();
         assert_eq!(append(&a, "2").unwrap_err().raw_os_error(), Some(5));
         append(&b, "2").unwrap();
         assert_eq!(fs::read_to_string(&a).unwrap(), "1");
-        drop(ailing);
+        drop(guard);
         append(&a, "3").unwrap();
 
         let long = Duration::from_millis(50);
-        let ailing = Ailing::begin(at, &ail(&["fsync"], Symptom::Slow(long))).unwrap();
+        let guard = DiskFaultGuard::inject(at, &ail(&["fsync"], FaultEffect::Slow(long))).unwrap();
         let begun = Instant::now();
         append(&a, "4").unwrap();
         assert!(begun.elapsed() >= long);
-        drop(ailing);
+        drop(guard);
 
         drop(disks);
         assert_eq!(fs::read_to_string(&a).unwrap(), "134");
         assert_eq!(fs::read_to_string(&b).unwrap(), "2");
-        assert!(!abandoned(at).unwrap());
+        assert!(!unmount_if_stale(at).unwrap());
     }
 
     #[test]
-    fn files_are_what_they_are_without_it() {
+    fn file_operations_pass_through() {
         let folder = tempfile::tempdir().unwrap();
-        let _disks = Disks::mount(folder.path()).unwrap();
+        let _disks = FaultFs::mount(folder.path()).unwrap();
         let at = |name: &str| folder.path().join(name);
         fs::create_dir_all(at("a/b")).unwrap();
         fs::write(at("a/b/f"), vec![7; 300_000]).unwrap();

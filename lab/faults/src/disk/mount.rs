@@ -19,32 +19,32 @@ use fuser::{
 };
 use rustix::fs::{AtFlags, CWD, FallocateFlags, OFlags, fallocate, linkat, statvfs};
 
-use super::ail::NAME;
+use super::fault::CONTROL_FILE;
 use super::nodes::ROOT;
-use super::shared::{Open, Shared};
+use super::shared::{OpenHandle, Shared};
 
 /// No caching: processes that started before the mount still change the underlying files.
 const TTL: Duration = Duration::ZERO;
-const PASSED_ON: FopenFlags = FopenFlags::FOPEN_DIRECT_IO;
+const DIRECT_IO: FopenFlags = FopenFlags::FOPEN_DIRECT_IO;
 /// The number of FUSE worker threads.
 const THREADS: usize = 4;
 /// The inode number of the control file.
-const AILS: u64 = u64::MAX;
+const CONTROL_INODE: u64 = u64::MAX;
 
 /// A mounted folder; unmounted when dropped.
 #[derive(Debug)]
-pub struct Disks {
+pub struct FaultFs {
     session: Option<BackgroundSession>,
     folder: PathBuf,
 }
 
-impl Disks {
+impl FaultFs {
     /// Mounts this folder on itself. Needs /dev/fuse and root (or fusermount3).
     ///
     /// # Errors
     /// The mount fails. The folder is unchanged.
     pub fn mount(folder: &Path) -> io::Result<Self> {
-        let served = Served(Arc::new(Shared::new(folder)?));
+        let served = FuseHandler(Arc::new(Shared::new(folder)?));
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("quorate-disks".into())];
         config.n_threads = Some(THREADS);
@@ -56,7 +56,7 @@ impl Disks {
     }
 }
 
-impl Drop for Disks {
+impl Drop for FaultFs {
     fn drop(&mut self) {
         if let Some(session) = self.session.take()
             && let Err(error) = session.umount_and_join()
@@ -70,7 +70,7 @@ impl Drop for Disks {
 ///
 /// # Errors
 /// When it cannot be unmounted.
-pub fn abandoned(folder: &Path) -> io::Result<bool> {
+pub fn unmount_if_stale(folder: &Path) -> io::Result<bool> {
     match fs::metadata(folder) {
         Err(error) if error.kind() == ErrorKind::NotConnected => {}
         _ => return Ok(false),
@@ -87,7 +87,7 @@ pub fn abandoned(folder: &Path) -> io::Result<bool> {
     }
 }
 
-struct Served(Arc<Shared>);
+struct FuseHandler(Arc<Shared>);
 
 fn kind(of: fs::FileType) -> FileType {
     FileType::from_std(of).unwrap_or(FileType::RegularFile)
@@ -115,10 +115,10 @@ fn attributes(number: u64, of: &Metadata) -> FileAttr {
 }
 
 /// The attributes of the control file.
-fn attributes_of_ails() -> FileAttr {
+fn control_file_attributes() -> FileAttr {
     let time = SystemTime::UNIX_EPOCH;
     FileAttr {
-        ino: INodeNo(AILS),
+        ino: INodeNo(CONTROL_INODE),
         size: 0,
         blocks: 0,
         atime: time,
@@ -152,7 +152,7 @@ fn entry(reply: ReplyEntry, found: io::Result<Metadata>) {
 
 impl Shared {
     fn path(&self, parent: u64, name: &OsStr) -> io::Result<PathBuf> {
-        Ok(self.nodes.get(parent)?.at().join(name))
+        Ok(self.nodes.get(parent)?.proc_path().join(name))
     }
 
     fn found(&self, parent: u64, name: &OsStr) -> io::Result<Metadata> {
@@ -165,13 +165,15 @@ impl Shared {
         Ok(attributes(number, &metadata))
     }
 
-    fn list(&self, number: u64) -> io::Result<Open> {
+    fn list(&self, number: u64) -> io::Result<OpenHandle> {
         let node = self.nodes.get(number)?;
-        let entries = fs::read_dir(node.at())?.map(|entry| {
+        let entries = fs::read_dir(node.proc_path())?.map(|entry| {
             let entry = entry?;
             Ok((entry.ino(), kind(entry.file_type()?), entry.file_name()))
         });
-        Ok(Open::Folder(Arc::new(entries.collect::<io::Result<_>>()?)))
+        Ok(OpenHandle::Folder(Arc::new(
+            entries.collect::<io::Result<_>>()?,
+        )))
     }
 }
 
@@ -191,10 +193,10 @@ fn read(file: &File, offset: u64, size: u32) -> io::Result<Vec<u8>> {
     Ok(data)
 }
 
-impl Filesystem for Served {
+impl Filesystem for FuseHandler {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        if parent.0 == ROOT && name == NAME {
-            return reply.entry(&TTL, &attributes_of_ails(), Generation(0));
+        if parent.0 == ROOT && name == CONTROL_FILE {
+            return reply.entry(&TTL, &control_file_attributes(), Generation(0));
         }
         entry(reply, self.0.found(parent.0, name));
     }
@@ -204,8 +206,8 @@ impl Filesystem for Served {
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        if ino.0 == AILS {
-            return reply.attr(&TTL, &attributes_of_ails());
+        if ino.0 == CONTROL_INODE {
+            return reply.attr(&TTL, &control_file_attributes());
         }
         match self.0.attributes(ino.0) {
             Ok(attributes) => reply.attr(&TTL, &attributes),
@@ -232,14 +234,17 @@ impl Filesystem for Served {
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        self.0.act(ino.0, "setattr", move |shared| {
+        self.0.run_with_faults(ino.0, "setattr", move |shared| {
             let changed = shared.and_then(|shared| {
                 let at = shared.nodes.get(ino.0)?;
                 if let Some(mode) = mode {
-                    fs::set_permissions(at.at(), Permissions::from_mode(mode))?;
+                    fs::set_permissions(at.proc_path(), Permissions::from_mode(mode))?;
                 }
                 if let Some(size) = size {
-                    File::options().write(true).open(at.at())?.set_len(size)?;
+                    File::options()
+                        .write(true)
+                        .open(at.proc_path())?
+                        .set_len(size)?;
                 }
                 shared.attributes(ino.0)
             });
@@ -260,7 +265,7 @@ impl Filesystem for Served {
         reply: ReplyEntry,
     ) {
         let name = name.to_owned();
-        self.0.act(parent.0, "mkdir", move |shared| {
+        self.0.run_with_faults(parent.0, "mkdir", move |shared| {
             let made = shared.and_then(|shared| {
                 let path = shared.path(parent.0, &name)?;
                 DirBuilder::new().mode(mode & !umask).create(path)?;
@@ -272,7 +277,7 @@ impl Filesystem for Served {
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.to_owned();
-        self.0.act(parent.0, "unlink", move |shared| {
+        self.0.run_with_faults(parent.0, "unlink", move |shared| {
             let path = shared.and_then(|shared| shared.path(parent.0, &name));
             empty(reply, path.and_then(fs::remove_file));
         });
@@ -280,7 +285,7 @@ impl Filesystem for Served {
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = name.to_owned();
-        self.0.act(parent.0, "rmdir", move |shared| {
+        self.0.run_with_faults(parent.0, "rmdir", move |shared| {
             let path = shared.and_then(|shared| shared.path(parent.0, &name));
             empty(reply, path.and_then(fs::remove_dir));
         });
@@ -300,7 +305,7 @@ impl Filesystem for Served {
             return reply.error(Errno::EINVAL);
         }
         let (name, newname) = (name.to_owned(), newname.to_owned());
-        self.0.act(parent.0, "rename", move |shared| {
+        self.0.run_with_faults(parent.0, "rename", move |shared| {
             let renamed = shared.and_then(|shared| {
                 let from = shared.path(parent.0, &name)?;
                 fs::rename(from, shared.path(newparent.0, &newname)?)
@@ -318,11 +323,11 @@ impl Filesystem for Served {
         reply: ReplyEntry,
     ) {
         let name = newname.to_owned();
-        self.0.act(ino.0, "link", move |shared| {
+        self.0.run_with_faults(ino.0, "link", move |shared| {
             let linked = shared.and_then(|shared| {
                 let node = shared.nodes.get(ino.0)?;
                 let path = shared.path(newparent.0, &name)?;
-                linkat(CWD, node.at(), CWD, path, AtFlags::SYMLINK_FOLLOW)?;
+                linkat(CWD, node.proc_path(), CWD, path, AtFlags::SYMLINK_FOLLOW)?;
                 shared.found(newparent.0, &name)
             });
             entry(reply, linked);
@@ -330,19 +335,22 @@ impl Filesystem for Served {
     }
 
     fn open(&self, _: &Request, ino: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
-        if ino.0 == AILS {
-            let number = self.0.keep(Open::Ails(Vec::new()));
-            return reply.opened(FileHandle(number), PASSED_ON);
+        if ino.0 == CONTROL_INODE {
+            let number = self.0.insert_handle(OpenHandle::Control(Vec::new()));
+            return reply.opened(FileHandle(number), DIRECT_IO);
         }
-        self.0.act(ino.0, "open", move |shared| {
+        self.0.run_with_faults(ino.0, "open", move |shared| {
             let opened = shared.and_then(|shared| {
                 let writes = flags.acc_mode() != OpenAccMode::O_RDONLY;
                 let node = shared.nodes.get(ino.0)?;
-                let file = File::options().read(true).write(writes).open(node.at())?;
-                Ok(shared.keep(Open::File(Arc::new(file))))
+                let file = File::options()
+                    .read(true)
+                    .write(writes)
+                    .open(node.proc_path())?;
+                Ok(shared.insert_handle(OpenHandle::File(Arc::new(file))))
             });
             match opened {
-                Ok(number) => reply.opened(FileHandle(number), PASSED_ON),
+                Ok(number) => reply.opened(FileHandle(number), DIRECT_IO),
                 Err(error) => reply.error(error.into()),
             }
         });
@@ -359,7 +367,7 @@ impl Filesystem for Served {
         reply: ReplyCreate,
     ) {
         let name = name.to_owned();
-        self.0.act(parent.0, "create", move |shared| {
+        self.0.run_with_faults(parent.0, "create", move |shared| {
             let created = shared.and_then(|shared| {
                 let mut options = File::options();
                 options.read(true).write(true).create(true);
@@ -368,7 +376,10 @@ impl Filesystem for Served {
                 options.custom_flags(flags & OFlags::EXCL.bits() as i32);
                 let file = options.open(shared.path(parent.0, &name)?)?;
                 let found = shared.found(parent.0, &name)?;
-                Ok((found, shared.keep(Open::File(Arc::new(file)))))
+                Ok((
+                    found,
+                    shared.insert_handle(OpenHandle::File(Arc::new(file))),
+                ))
             });
             match created {
                 Ok((found, number)) => reply.created(
@@ -376,7 +387,7 @@ impl Filesystem for Served {
                     &attributes(found.ino(), &found),
                     Generation(0),
                     FileHandle(number),
-                    PASSED_ON,
+                    DIRECT_IO,
                 ),
                 Err(error) => reply.error(error.into()),
             }
@@ -394,7 +405,7 @@ impl Filesystem for Served {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        self.0.act(ino.0, "read", move |shared| {
+        self.0.run_with_faults(ino.0, "read", move |shared| {
             let file = shared.and_then(|shared| shared.file(fh.0));
             match file.and_then(|file| read(&file, offset, size)) {
                 Ok(data) => reply.data(&data),
@@ -420,11 +431,11 @@ impl Filesystem for Served {
             Ok(()) => reply.written(size),
             Err(error) => reply.error(error.into()),
         };
-        if ino.0 == AILS {
-            return answer(self.0.ail(fh.0, data));
+        if ino.0 == CONTROL_INODE {
+            return answer(self.0.add_fault(fh.0, data));
         }
         let data = data.to_vec();
-        self.0.act(ino.0, "write", move |shared| {
+        self.0.run_with_faults(ino.0, "write", move |shared| {
             let file = shared.and_then(|shared| shared.file(fh.0));
             answer(file.and_then(|file| file.write_all_at(&data, offset)));
         });
@@ -432,7 +443,7 @@ impl Filesystem for Served {
 
     /// Ends a control file's faults here, because `close` waits for flush but not for release.
     fn flush(&self, _: &Request, ino: INodeNo, fh: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        if ino.0 == AILS {
+        if ino.0 == CONTROL_INODE {
             self.0.close(fh.0);
         }
         reply.ok();
@@ -453,7 +464,7 @@ impl Filesystem for Served {
     }
 
     fn fsync(&self, _: &Request, ino: INodeNo, fh: FileHandle, data: bool, reply: ReplyEmpty) {
-        self.0.act(ino.0, "fsync", move |shared| {
+        self.0.run_with_faults(ino.0, "fsync", move |shared| {
             let file = shared.and_then(|shared| shared.file(fh.0));
             let synced = file.and_then(|file| match data {
                 true => file.sync_data(),
@@ -473,7 +484,7 @@ impl Filesystem for Served {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        self.0.act(ino.0, "fallocate", move |shared| {
+        self.0.run_with_faults(ino.0, "fallocate", move |shared| {
             let mode = FallocateFlags::from_bits_retain(mode as u32);
             let file = shared.and_then(|shared| shared.file(fh.0));
             let allocated = file.and_then(|file| Ok(fallocate(&file, mode, offset, length)?));
@@ -483,7 +494,7 @@ impl Filesystem for Served {
 
     fn opendir(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         match self.0.list(ino.0) {
-            Ok(list) => reply.opened(FileHandle(self.0.keep(list)), FopenFlags::empty()),
+            Ok(list) => reply.opened(FileHandle(self.0.insert_handle(list)), FopenFlags::empty()),
             Err(error) => reply.error(error.into()),
         }
     }
@@ -519,16 +530,16 @@ impl Filesystem for Served {
     }
 
     fn fsyncdir(&self, _: &Request, ino: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        self.0.act(ino.0, "fsyncdir", move |shared| {
+        self.0.run_with_faults(ino.0, "fsyncdir", move |shared| {
             let node = shared.and_then(|shared| shared.nodes.get(ino.0));
-            let synced = node.and_then(|node| File::open(node.at())?.sync_all());
+            let synced = node.and_then(|node| File::open(node.proc_path())?.sync_all());
             empty(reply, synced);
         });
     }
 
     fn statfs(&self, _: &Request, ino: INodeNo, reply: ReplyStatfs) {
         let node = self.0.nodes.get(ino.0);
-        match node.and_then(|node| Ok(statvfs(node.at())?)) {
+        match node.and_then(|node| Ok(statvfs(node.proc_path())?)) {
             Ok(of) => reply.statfs(
                 of.f_blocks,
                 of.f_bfree,

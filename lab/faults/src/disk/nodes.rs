@@ -33,7 +33,7 @@ impl Node {
     }
 
     /// A path to the node that is valid while the node is held.
-    pub fn at(&self) -> PathBuf {
+    pub fn proc_path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
     }
 
@@ -43,20 +43,20 @@ impl Node {
 }
 
 #[derive(Debug)]
-pub(super) struct Nodes(Mutex<HashMap<u64, Known>>);
+pub(super) struct Nodes(Mutex<HashMap<u64, NodeEntry>>);
 
 #[derive(Debug)]
-struct Known {
+struct NodeEntry {
     node: Arc<Node>,
     /// The kernel's lookup count.
-    times: u64,
+    lookups: u64,
 }
 
 impl Nodes {
     /// Opens `folder` as the root, which keeps it reachable after it is mounted over.
     pub fn new(folder: &Path) -> io::Result<Self> {
         let node = Arc::new(Node::open(folder, PathBuf::new())?);
-        let known = Known { node, times: 1 };
+        let known = NodeEntry { node, lookups: 1 };
         Ok(Self(Mutex::new([(ROOT, known)].into())))
     }
 
@@ -68,22 +68,22 @@ impl Nodes {
 
     /// Looks up a name in a folder and increments its lookup count.
     pub fn find(&self, parent: &Node, name: &OsStr) -> io::Result<Metadata> {
-        let node = Node::open(&parent.at().join(name), parent.path.join(name))?;
+        let node = Node::open(&parent.proc_path().join(name), parent.path.join(name))?;
         let metadata = node.metadata()?;
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = known.entry(metadata.ino()).or_insert_with(|| Known {
+        let known = known.entry(metadata.ino()).or_insert_with(|| NodeEntry {
             node: Arc::new(node),
-            times: 0,
+            lookups: 0,
         });
-        known.times += 1;
+        known.lookups += 1;
         Ok(metadata)
     }
 
     pub fn forget(&self, number: u64, times: u64) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(known) = all.get_mut(&number).filter(|_| number != ROOT) {
-            known.times = known.times.saturating_sub(times);
-            if known.times == 0 {
+            known.lookups = known.lookups.saturating_sub(times);
+            if known.lookups == 0 {
                 all.remove(&number);
             }
         }

@@ -11,31 +11,31 @@ use std::thread;
 use fuser::FileType;
 use rustix::io::Errno;
 
-use super::ail::{Ail, Symptom};
+use super::fault::{DiskFault, FaultEffect};
 use super::nodes::Nodes;
 
 /// An open handle.
 #[derive(Debug)]
-pub(super) enum Open {
+pub(super) enum OpenHandle {
     File(Arc<File>),
     /// A folder's entries at open time, so that removing files during a listing skips none.
     Folder(Arc<Vec<(u64, FileType, OsString)>>),
     /// The control file, with the faults written through this handle.
-    Ails(Vec<Ail>),
+    Control(Vec<DiskFault>),
 }
 
 #[derive(Debug)]
 pub(super) struct Shared {
     pub nodes: Nodes,
-    open: Mutex<Opened>,
+    open: Mutex<HandleTable>,
 }
 
 #[derive(Debug, Default)]
-struct Opened {
-    all: HashMap<u64, Open>,
+struct HandleTable {
+    all: HashMap<u64, OpenHandle>,
     last: u64,
     /// The number of active faults. While it is 0, matching is skipped.
-    ailing: usize,
+    active_faults: usize,
 }
 
 impl Shared {
@@ -46,12 +46,12 @@ impl Shared {
         })
     }
 
-    fn opened(&self) -> MutexGuard<'_, Opened> {
+    fn opened(&self) -> MutexGuard<'_, HandleTable> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stores a handle and returns its number.
-    pub fn keep(&self, open: Open) -> u64 {
+    pub fn insert_handle(&self, open: OpenHandle) -> u64 {
         let mut opened = self.opened();
         opened.last += 1;
         let number = opened.last;
@@ -61,64 +61,64 @@ impl Shared {
 
     pub fn close(&self, number: u64) {
         let mut opened = self.opened();
-        if let Some(Open::Ails(ails)) = opened.all.remove(&number) {
-            opened.ailing -= ails.len();
+        if let Some(OpenHandle::Control(faults)) = opened.all.remove(&number) {
+            opened.active_faults -= faults.len();
         }
     }
 
     pub fn file(&self, number: u64) -> io::Result<Arc<File>> {
         match self.opened().all.get(&number) {
-            Some(Open::File(file)) => Ok(Arc::clone(file)),
+            Some(OpenHandle::File(file)) => Ok(Arc::clone(file)),
             _ => Err(Errno::BADF.into()),
         }
     }
 
     pub fn folder(&self, number: u64) -> io::Result<Arc<Vec<(u64, FileType, OsString)>>> {
         match self.opened().all.get(&number) {
-            Some(Open::Folder(entries)) => Ok(Arc::clone(entries)),
+            Some(OpenHandle::Folder(entries)) => Ok(Arc::clone(entries)),
             _ => Err(Errno::BADF.into()),
         }
     }
 
     /// Activates a fault until its control handle is closed.
-    pub fn ail(&self, number: u64, text: &[u8]) -> io::Result<()> {
-        let ail = serde_json::from_slice(text)?;
+    pub fn add_fault(&self, number: u64, text: &[u8]) -> io::Result<()> {
+        let fault = serde_json::from_slice(text)?;
         let mut opened = self.opened();
-        let Some(Open::Ails(ails)) = opened.all.get_mut(&number) else {
+        let Some(OpenHandle::Control(faults)) = opened.all.get_mut(&number) else {
             return Err(Errno::BADF.into());
         };
-        ails.push(ail);
-        opened.ailing += 1;
+        faults.push(fault);
+        opened.active_faults += 1;
         Ok(())
     }
 
-    fn symptom(&self, number: u64, method: &str) -> Option<Symptom> {
+    fn effect(&self, number: u64, method: &str) -> Option<FaultEffect> {
         let opened = self.opened();
-        if opened.ailing == 0 {
+        if opened.active_faults == 0 {
             return None;
         }
         let node = self.nodes.get(number).ok()?;
-        let ails = opened.all.values().filter_map(|open| match open {
-            Open::Ails(ails) => Some(ails),
+        let faults = opened.all.values().filter_map(|open| match open {
+            OpenHandle::Control(faults) => Some(faults),
             _ => None,
         });
-        let mut ails = ails.flatten();
-        let ail = ails.find(|ail| ail.concerns(&node.path, method));
-        ail.map(|ail| ail.symptom)
+        let mut faults = faults.flatten();
+        let fault = faults.find(|fault| fault.applies_to(&node.path, method));
+        fault.map(|fault| fault.symptom)
     }
 
     /// Runs an operation on an inode, subject to the active faults. A delayed operation gets its own thread, so that it blocks
     /// no others.
-    pub fn act(
+    pub fn run_with_faults(
         self: &Arc<Self>,
         number: u64,
         method: &str,
         act: impl FnOnce(io::Result<&Self>) + Send + 'static,
     ) {
-        match self.symptom(number, method) {
+        match self.effect(number, method) {
             None => act(Ok(self)),
-            Some(Symptom::Fails(error)) => act(Err(io::Error::from_raw_os_error(error))),
-            Some(Symptom::Slow(time)) => {
+            Some(FaultEffect::Fails(error)) => act(Err(io::Error::from_raw_os_error(error))),
+            Some(FaultEffect::Slow(time)) => {
                 let shared = Arc::clone(self);
                 thread::spawn(move || {
                     thread::sleep(time);

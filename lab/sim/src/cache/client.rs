@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use quorate_cache_core::cluster::Role;
-use quorate_cache_core::cluster::member::{Refusal, Route};
+use quorate_cache_core::cluster::member::{AdmitError, Route};
 
-use super::process::{Held, Owner, Process};
+use super::host::{Owner, PendingReply, Process};
 use super::store::{KEYS, Value, slot_of};
 use super::world::{Event, Phase, World};
 use crate::queue::{Time, ms};
@@ -23,7 +23,7 @@ pub struct Op {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Write {
-        adds: bool,
+        appends: bool,
     },
     Read,
     /// A READONLY read from a replica.
@@ -32,7 +32,7 @@ pub enum Kind {
 
 /// The reply that a client receives.
 #[derive(Clone, Copy, Debug)]
-pub enum Answer {
+pub enum Reply {
     Done,
     /// A redirect to this host.
     Moved(usize),
@@ -45,18 +45,18 @@ pub enum Answer {
 pub struct Client {
     busy: Option<u64>,
     number: u64,
-    known: BTreeMap<u8, usize>,
+    routes: BTreeMap<u8, usize>,
 }
 
 impl World {
-    pub(super) fn client_acts(&mut self, client: usize) {
+    pub(super) fn start_request(&mut self, client: usize) {
         if self.phase >= Phase::Draining || self.clients[client].busy.is_some() {
             return;
         }
         let key = self.rng.u8(..KEYS);
         let kind = match self.rng.u8(..8) {
-            0..3 => Kind::Write { adds: false },
-            3 | 4 => Kind::Write { adds: true },
+            0..3 => Kind::Write { appends: false },
+            3 | 4 => Kind::Write { appends: true },
             5 | 6 => Kind::Read,
             _ => Kind::StaleRead,
         };
@@ -69,77 +69,77 @@ impl World {
             kind,
             floor: self.oracle.floor(key),
         };
-        let known = state.known.get(&key).copied();
+        let known = state.routes.get(&key).copied();
         let known = known.filter(|_| kind != Kind::StaleRead);
-        let at = known.unwrap_or_else(|| self.rng.usize(..self.places.len()));
-        self.ask(client, op, at);
+        let at = known.unwrap_or_else(|| self.rng.usize(..self.hosts.len()));
+        self.send_request(client, op, at);
         let number = op.number;
-        self.queue.after(ms(400), Event::GiveUp { client, number });
+        self.queue
+            .after(ms(400), Event::ClientTimeout { client, number });
     }
 
-    fn ask(&mut self, client: usize, op: Op, at: usize) {
+    fn send_request(&mut self, client: usize, op: Op, at: usize) {
         let delay = self.rng.u64(100..600);
         self.queue.after(delay, Event::Request { client, op, at });
     }
 
-    fn answer(&mut self, client: usize, op: Op, answer: Answer) {
+    fn send_reply(&mut self, client: usize, op: Op, reply: Reply) {
         let delay = self.rng.u64(100..600);
-        self.queue
-            .after(delay, Event::Answer { client, op, answer });
+        self.queue.after(delay, Event::Reply { client, op, reply });
     }
 
     /// A node executes or redirects a request.
     pub(super) fn request(&mut self, client: usize, op: Op, at: usize) {
         let now = self.now();
-        let clock = self.places[at].clock(now);
-        let lives = ms(self.rng.u64(20..400));
-        let Some(process) = &mut self.places[at].process else {
-            return self.answer(client, op, Answer::Failed);
+        let clock = self.hosts[at].clock(now);
+        let ttl = ms(self.rng.u64(20..400));
+        let Some(process) = &mut self.hosts[at].process else {
+            return self.send_reply(client, op, Reply::Failed);
         };
         let Process { node, store, .. } = process;
         if op.kind == Kind::StaleRead {
-            let follows = matches!(node.role(), Role::Replica { .. });
-            if let Some(value) = follows.then(|| store.read(op.key, now)).flatten() {
-                self.oracle.saw(op.key, value, now);
+            let is_replica = matches!(node.role(), Role::Replica { .. });
+            if let Some(value) = is_replica.then(|| store.read(op.key, now)).flatten() {
+                self.oracle.check_read(op.key, value, now);
                 self.counters.add("stale reads");
             }
-            return self.answer(client, op, Answer::Done);
+            return self.send_reply(client, op, Reply::Done);
         }
-        if let Err(refusal) = node.admits(matches!(op.kind, Kind::Write { .. }), clock) {
-            self.counters.add(match refusal {
-                Refusal::NoLease => "requests refused without a lease",
-                Refusal::NoReplicas => "writes refused without replicas",
+        if let Err(error) = node.admits(matches!(op.kind, Kind::Write { .. }), clock) {
+            self.counters.add(match error {
+                AdmitError::NoLease => "requests refused without a lease",
+                AdmitError::NoReplicas => "writes refused without replicas",
             });
-            return self.answer(client, op, Answer::Failed);
+            return self.send_reply(client, op, Reply::Failed);
         }
         let mut done = Some(());
-        if let Kind::Write { adds } = op.kind {
-            let write = self.oracle.next_write(now + lives);
-            done = store.write(op.key, write, adds, lives, now);
+        if let Kind::Write { appends } = op.kind {
+            let write = self.oracle.next_write(now + ttl);
+            done = store.write(op.key, write, appends, ttl, now);
         }
-        let barrier = node.executed(&mut store.data(now));
+        let barrier = node.on_executed(&mut store.data(now));
         let primary = matches!(node.role(), Role::Primary { .. });
         let value = done
             .and_then(|()| store.read(op.key, now))
             .filter(|_| primary);
         let Some(value) = value else {
             let host = match node.route(slot_of(op.key)) {
-                Route::Moved(contact) => contact.host.clone(),
-                Route::Here | Route::Later | Route::Down => String::new(),
+                Route::Moved(endpoint) => endpoint.host.clone(),
+                Route::Here | Route::TryAgain | Route::Down => String::new(),
             };
-            let there = self.places.iter().position(|place| *place.name == *host);
-            let answer = there.map_or(Answer::Failed, Answer::Moved);
-            return self.answer(client, op, answer);
+            let there = self.hosts.iter().position(|item| *item.name == *host);
+            let reply = there.map_or(Reply::Failed, Reply::Moved);
+            return self.send_reply(client, op, reply);
         };
-        let own = node.role().number();
+        let own = node.role().shard_number();
         let shards = (0..).zip(&self.group.map.shards);
-        let mut shards = shards.filter(|(_, place)| place.slots.contains(slot_of(op.key)));
+        let mut shards = shards.filter(|(_, item)| item.slots.contains(slot_of(op.key)));
         let owner = match shards.next() {
             Some((number, _)) if own == Some(number) => Owner::Own(number),
             _ => Owner::Another,
         };
         self.oracle.executed(op, value, now);
-        let held = Held {
+        let held = PendingReply {
             client,
             op,
             value,
@@ -159,45 +159,45 @@ impl World {
         owner: Owner,
     ) {
         let now = self.now();
-        let name = &self.places[at].name;
+        let name = &self.hosts[at].name;
         self.trace
             .event(now, &[7, at as u64, op.number, value.write], || {
                 format!("{name} answers client {client}: {op:?} with {value:?}")
             });
-        self.judge_reply(at, op, value, owner);
-        self.answer(client, op, Answer::Done);
+        self.check_reply(at, op, value, owner);
+        self.send_reply(client, op, Reply::Done);
     }
 
-    pub(super) fn client_hears(&mut self, client: usize, op: Op, answer: Answer) {
+    pub(super) fn on_reply(&mut self, client: usize, op: Op, reply: Reply) {
         let state = &mut self.clients[client];
         if state.busy != Some(op.number) {
             return;
         }
-        match answer {
-            Answer::Moved(at) => {
+        match reply {
+            Reply::Moved(at) => {
                 self.counters.add("requests redirected");
-                state.known.insert(op.key, at);
-                return self.ask(client, op, at);
+                state.routes.insert(op.key, at);
+                return self.send_request(client, op, at);
             }
-            Answer::Failed => {
-                state.known.remove(&op.key);
+            Reply::Failed => {
+                state.routes.remove(&op.key);
             }
-            Answer::Done => {}
+            Reply::Done => {}
         }
-        self.client_rests(client);
+        self.schedule_client(client);
     }
 
-    pub(super) fn client_gives_up(&mut self, client: usize, number: u64) {
+    pub(super) fn on_client_timeout(&mut self, client: usize, number: u64) {
         if self.clients[client].busy == Some(number) {
             self.counters.add("request timeouts");
-            self.clients[client].known.clear();
-            self.client_rests(client);
+            self.clients[client].routes.clear();
+            self.schedule_client(client);
         }
     }
 
-    fn client_rests(&mut self, client: usize) {
+    fn schedule_client(&mut self, client: usize) {
         self.clients[client].busy = None;
-        let pause: Time = self.rng.u64(..2 * self.swarm.think);
+        let pause: Time = self.rng.u64(..2 * self.swarm.think_time);
         self.queue.after(pause, Event::Client { client });
     }
 }

@@ -12,12 +12,12 @@
 //! | `liveness` | recovery checks after the faults end |
 
 mod client;
-mod ending;
 mod group;
+mod host;
+mod liveness;
 mod nemesis;
 mod operator;
 mod oracle;
-mod process;
 mod runs;
 mod store;
 mod swarm;

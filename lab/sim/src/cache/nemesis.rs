@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_cache_core::cluster::Id;
+use quorate_cache_core::cluster::ProcessId;
 use quorate_cache_core::cluster::member::Input;
 
 use super::world::{Event, Phase, World};
@@ -17,17 +17,17 @@ impl World {
         if self.swarm.one_crash {
             return self.crash(at);
         }
-        let pause = self.rng.u64(..2 * self.swarm.fault_every);
+        let pause = self.rng.u64(..2 * self.swarm.fault_interval);
         self.queue.after(pause, Event::Fault);
         match self.rng.u8(..12) {
             0 | 1 if self.swarm.crashes => self.crash(at),
             2 | 3 if self.swarm.partitions => self.partition(at),
             4 if self.swarm.one_way => self.cut_one_way(at),
             5 | 6 if self.swarm.pauses => self.pause(at),
-            7 if self.swarm.leaders => self.elect(),
+            7 if self.swarm.leader_changes => self.elect(),
             8 if self.swarm.restarts => self.restart(at),
             9 if self.swarm.outages => self.outage(),
-            10 if self.swarm.restarts => self.give(at, Input::GiveWay),
+            10 if self.swarm.restarts => self.step_node(at, Input::StepDown),
             _ => {}
         }
     }
@@ -35,13 +35,13 @@ impl World {
     /// Picks a host. Half of the time it is a primary or the Raft leader, because their failures matter most.
     fn victim(&mut self) -> usize {
         let map = self.group.map.clone();
-        let primaries = map.shards.iter().filter_map(|place| place.primary.as_ref());
-        let place = |id: &Id| self.places.iter().position(|place| place.name == id.name);
-        let mut known: Vec<usize> = primaries.filter_map(place).collect();
-        known.extend(self.group.leader);
-        match known.is_empty() || (self.rng.bool() && !self.swarm.one_crash) {
-            true => self.rng.usize(..self.places.len()),
-            false => known[self.rng.usize(..known.len())],
+        let primaries = map.shards.iter().filter_map(|item| item.primary.as_ref());
+        let item = |id: &ProcessId| self.hosts.iter().position(|item| item.name == id.name);
+        let mut targets: Vec<usize> = primaries.filter_map(item).collect();
+        targets.extend(self.group.leader);
+        match targets.is_empty() || (self.rng.bool() && !self.swarm.one_crash) {
+            true => self.rng.usize(..self.hosts.len()),
+            false => targets[self.rng.usize(..targets.len())],
         }
     }
 
@@ -58,7 +58,7 @@ impl World {
 
     fn outage(&mut self) {
         self.counters.add("crashes of many at once");
-        for at in 0..self.places.len() {
+        for at in 0..self.hosts.len() {
             if self.rng.u8(..4) > 0 {
                 self.kill(at);
                 let pause = ms(self.rng.u64(1..200));
@@ -69,50 +69,48 @@ impl World {
 
     fn partition(&mut self, at: usize) {
         self.counters.add("partitions");
-        let mut side: BTreeSet<usize> = (0..self.places.len())
+        let mut side: BTreeSet<usize> = (0..self.hosts.len())
             .filter(|_| self.rng.u8(..3) == 0)
             .collect();
         side.insert(at);
         self.network.split(&side, true);
-        self.mend_later();
+        self.heal_later();
     }
 
     fn cut_one_way(&mut self, at: usize) {
         self.counters.add("links cut in one direction only");
         let side = match self.rng.bool() {
             true => BTreeSet::from([at]),
-            false => (0..self.places.len())
-                .filter(|other| *other != at)
-                .collect(),
+            false => (0..self.hosts.len()).filter(|other| *other != at).collect(),
         };
         self.network.split(&side, false);
-        self.mend_later();
+        self.heal_later();
     }
 
-    fn mend_later(&mut self) {
+    fn heal_later(&mut self) {
         let pause = ms(self.rng.u64(20..1500));
-        self.queue.after(pause, Event::Mend);
+        self.queue.after(pause, Event::Heal);
     }
 
     fn pause(&mut self, at: usize) {
         self.counters.add("process pauses");
         let until = self.now() + ms(self.rng.u64(20..900));
         // Do not change a running pause: later events would overtake those queued for its end.
-        if self.places[at].paused_until <= self.now() {
-            self.places[at].paused_until = until;
+        if self.hosts[at].paused_until <= self.now() {
+            self.hosts[at].paused_until = until;
         }
     }
 
     fn restart(&mut self, at: usize) {
-        let life = self.places[at].life;
-        self.give(at, Input::Leave);
-        self.queue.after(ms(1500), Event::Kill { at, life });
+        let generation = self.hosts[at].generation;
+        self.step_node(at, Input::Shutdown);
+        self.queue.after(ms(1500), Event::Kill { at, generation });
     }
 
     /// Heals the network and restarts all stopped processes.
-    pub(super) fn mend_all(&mut self) {
+    pub(super) fn heal_all(&mut self) {
         self.network.heal();
-        for at in 0..self.places.len() {
+        for at in 0..self.hosts.len() {
             self.queue.after(ms(1), Event::Start { at });
         }
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quorate_cache_core::cluster::Map;
+use quorate_cache_core::cluster::ClusterMap;
 use quorate_cache_core::cluster::control::Input;
 
 use super::world::{Event, World};
@@ -12,11 +12,11 @@ use crate::queue::ms;
 impl World {
     /// Picks new numbers of shards and replicas.
     pub(super) fn scale(&mut self) {
-        let (least, most) = self.swarm.replicas;
-        let replicas = self.rng.u32(least..=most);
-        let (least, most) = self.swarm.shards(replicas);
+        let (min, max) = self.swarm.replicas;
+        let replicas = self.rng.u32(min..=max);
+        let (min, max) = self.swarm.shards(replicas);
         self.layout.generation += 1;
-        (self.layout.shards, self.layout.replicas) = (self.rng.u32(least..=most), replicas);
+        (self.layout.shards, self.layout.replicas) = (self.rng.u32(min..=max), replicas);
         let (now, layout) = (self.now(), self.layout);
         let numbers = [9, layout.generation, layout.nodes().into()];
         self.trace
@@ -24,8 +24,8 @@ impl World {
     }
 
     /// Starts missing nodes and observes the map, periodically.
-    pub(super) fn operate(&mut self) {
-        self.queue.after(ms(40), Event::Operate);
+    pub(super) fn reconcile(&mut self) {
+        self.queue.after(ms(40), Event::Reconcile);
         let needed = self.layout.nodes() as usize;
         if self.nodes < needed {
             for at in self.nodes..needed {
@@ -35,15 +35,15 @@ impl World {
             self.nodes = needed;
         }
         let leader = self.group.leader;
-        let process = leader.and_then(|at| self.places[at].process.as_ref());
+        let process = leader.and_then(|at| self.hosts[at].process.as_ref());
         let Some(map) = process.map(|process| process.node.map().clone()) else {
             return;
         };
-        let delay = self.lateness();
+        let delay = self.random_delay();
         self.queue.after(delay, Event::Observed { map });
     }
 
-    fn lateness(&mut self) -> u64 {
+    fn random_delay(&mut self) -> u64 {
         match self.rng.u8(..8) {
             0 => ms(self.rng.u64(..600)),
             _ => ms(self.rng.u64(..10)),
@@ -51,20 +51,27 @@ impl World {
     }
 
     /// Acts on an observed map, which may be stale.
-    pub(super) fn observed(&mut self, map: &Arc<Map>) {
+    pub(super) fn on_observed(&mut self, map: &Arc<ClusterMap>) {
         let (layout, needed) = (self.layout, self.layout.nodes() as usize);
         if map.layout.generation != layout.generation {
-            let all_run = self.places[..needed].iter().all(|it| it.process.is_some());
+            let all_run = self.hosts[..needed].iter().all(|it| it.process.is_some());
             let Some(at) = self.group.leader.filter(|_| all_run) else {
                 return;
             };
-            let (delay, life) = (self.lateness(), self.places[at].life);
-            let input = Input::Want(layout);
-            return self.queue.after(delay, Event::Control { at, life, input });
+            let (delay, generation) = (self.random_delay(), self.hosts[at].generation);
+            let input = Input::SetLayout(layout);
+            return self.queue.after(
+                delay,
+                Event::Control {
+                    at,
+                    generation,
+                    input,
+                },
+            );
         }
-        let needed = needed.max(map.needed() as usize);
+        let needed = needed.max(map.needed_nodes() as usize);
         for at in needed..self.nodes {
-            self.judge_departure(at);
+            self.check_removal(at);
             self.counters.add("nodes scaled in");
             self.kill(at);
         }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use quorate_cache_core::cluster::{Acknowledge, Map, Shard};
+use quorate_cache_core::cluster::{Acknowledge, ClusterMap, Shard};
 
 use super::client::{Kind, Op};
-use super::process::Owner;
+use super::host::Owner;
 use super::store::{KEYS, Value, WALL_SKEW, expires, slot_of};
 use super::world::World;
 use crate::queue::{Time, ms};
@@ -14,9 +14,9 @@ use crate::queue::{Time, ms};
 #[derive(Debug, Default)]
 pub struct Oracle {
     /// Per write: its expiry time, if its key expires.
-    until: Vec<Time>,
+    expiries: Vec<Time>,
     /// Every value that any node has stored for a key.
-    had: BTreeSet<(u8, Value)>,
+    written: BTreeSet<(u8, Value)>,
     /// Per key: the latest acknowledged write that must not be lost.
     floor: [u64; KEYS as usize],
     /// The shards that have acknowledged a write since the faults ended.
@@ -26,15 +26,15 @@ pub struct Oracle {
 impl Oracle {
     /// Allocates a write number. If the key expires, the value must not be visible after `until`.
     pub fn next_write(&mut self, until: Time) -> u64 {
-        self.until.push(until);
-        self.until.len() as u64
+        self.expiries.push(until);
+        self.expiries.len() as u64
     }
 
     /// Records an executed write, or checks a read.
     pub fn executed(&mut self, op: Op, value: Value, now: Time) {
         match op.kind {
-            Kind::Write { .. } => drop(self.had.insert((op.key, value))),
-            _ => self.saw(op.key, value, now),
+            Kind::Write { .. } => drop(self.written.insert((op.key, value))),
+            _ => self.check_read(op.key, value, now),
         }
     }
 
@@ -43,15 +43,15 @@ impl Oracle {
     }
 
     /// Checks that a value, however stale, was written and has not expired.
-    pub fn saw(&self, key: u8, value: Value, now: Time) {
+    pub fn check_read(&self, key: u8, value: Value, now: Time) {
         if value == Value::default() {
             return;
         }
         assert!(
-            self.had.contains(&(key, value)),
+            self.written.contains(&(key, value)),
             "phantom: key {key} never had {value:?}"
         );
-        let until = self.until[value.write as usize - 1] + ms(WALL_SKEW + 1);
+        let until = self.expiries[value.write as usize - 1] + ms(WALL_SKEW + 1);
         assert!(
             !expires(key) || now <= until,
             "expired: key {key} shows {value:?} {} us too late",
@@ -60,12 +60,12 @@ impl Oracle {
     }
 }
 
-pub(super) fn keys_of(place: &Shard) -> impl Iterator<Item = u8> + '_ {
-    (0..KEYS).filter(|key| place.slots.contains(slot_of(*key)))
+pub(super) fn keys_of(state: &Shard) -> impl Iterator<Item = u8> + '_ {
+    (0..KEYS).filter(|key| state.slots.contains(slot_of(*key)))
 }
 
 impl World {
-    pub(super) fn judge_reply(&mut self, at: usize, op: Op, value: Value, owner: Owner) {
+    pub(super) fn check_reply(&mut self, at: usize, op: Op, value: Value, owner: Owner) {
         let Some(id) = self.id(at) else { return };
         let map = self.group.map.clone();
         assert!(
@@ -74,15 +74,15 @@ impl World {
         );
         // A request that ran before a migration committed may be acknowledged after it.
         let own = match owner {
-            Owner::Own(number) => map.shard(number).map(|place| (number, place)),
+            Owner::Own(number) => map.shard(number).map(|state| (number, state)),
             _ => None,
         };
-        if let Some((number, place)) = own {
+        if let Some((number, state)) = own {
             assert!(
-                place.primary.as_ref() == Some(&id),
+                state.primary.as_ref() == Some(&id),
                 "one primary: {id} answers for shard {number}, which has {:?} since epoch {}",
-                place.primary,
-                place.epoch
+                state.primary,
+                state.epoch
             );
         }
         if op.kind == Kind::Read {
@@ -104,25 +104,25 @@ impl World {
         *floor = value.write.max(*floor);
         let replicated = self.swarm.settings.acknowledge == Acknowledge::Replica;
         // If the slot migrated before the reply was sent, check its new shard.
-        let mut places = map.shards.iter();
-        let holder = places.find(|place| place.slots.contains(slot_of(op.key)));
-        if let Some(place) = holder.filter(|_| replicated && own.is_some()) {
-            self.judge_copies(place, op.key, value);
+        let mut states = map.shards.iter();
+        let holder = states.find(|state| state.slots.contains(slot_of(op.key)));
+        if let Some(state) = holder.filter(|_| replicated && own.is_some()) {
+            self.check_durability(state, op.key, value);
         }
     }
 
     /// Checks that every failover candidate has an acknowledged write.
-    fn judge_copies(&mut self, place: &Shard, key: u8, value: Value) {
+    fn check_durability(&mut self, state: &Shard, key: u8, value: Value) {
         let now = self.now();
-        for other in &mut self.places {
+        for other in &mut self.hosts {
             let process = other.process.as_mut();
-            let Some(process) = process.filter(|it| place.has_in_sync(it.node.id())) else {
+            let Some(process) = process.filter(|it| state.has_in_sync(it.node.id())) else {
                 continue;
             };
             // A node that does not serve the slot yet cannot be read.
             let held = process.store.read(key, now);
             assert!(
-                process.node.is_whole() && held.is_none_or(|held| held.write >= value.write),
+                process.node.is_complete() && held.is_none_or(|held| held.write >= value.write),
                 "durability: write {} of key {key} is acknowledged, but {} lacks it and may be promoted",
                 value.write,
                 other.name
@@ -131,38 +131,38 @@ impl World {
     }
 
     /// Checks a map change, and lowers the floors for writes that a failover is allowed to lose.
-    pub(super) fn judge_map(&mut self, before: &Map) {
+    pub(super) fn check_map_change(&mut self, before: &ClusterMap) {
         let now = self.now();
         let map = self.group.map.clone();
-        let gone = map.shards.len()..before.shards.len();
-        let processes = self.places.iter_mut().filter_map(|it| it.process.as_mut());
+        let removed = map.shards.len()..before.shards.len();
+        let processes = self.hosts.iter_mut().filter_map(|it| it.process.as_mut());
         for held in processes.flat_map(|process| &mut process.replies) {
-            if matches!(held.owner, Owner::Own(number) if gone.contains(&(number as usize))) {
-                held.owner = Owner::Gone;
+            if matches!(held.owner, Owner::Own(number) if removed.contains(&(number as usize))) {
+                held.owner = Owner::Removed;
             }
         }
-        for (place, old) in map.shards.iter().zip(&before.shards) {
-            let handed = old.gives.is_some() && place.gives.is_none();
-            self.counters.add_if("slot migrations", handed);
-            if place.epoch == old.epoch {
+        for (state, old) in map.shards.iter().zip(&before.shards) {
+            let migrated = old.migration.is_some() && state.migration.is_none();
+            self.counters.add_if("slot migrations", migrated);
+            if state.epoch == old.epoch {
                 continue;
             }
-            let emptied = place.emptied == place.epoch;
-            let gave_way = old
+            let emptied = state.emptied_epoch == state.epoch;
+            let stepped_down = old
                 .primary
                 .as_ref()
                 .is_some_and(|id| !map.layout.keeps(&id.name));
             self.counters
-                .add_if("surplus primaries replaced", gave_way && !emptied);
+                .add_if("surplus primaries replaced", stepped_down && !emptied);
             if emptied {
-                self.judge_emptied(place, old);
+                self.check_emptied(state, old);
             }
-            let primary = place.primary.as_ref();
-            let processes = self.places.iter_mut().filter_map(|it| it.process.as_mut());
+            let primary = state.primary.as_ref();
+            let processes = self.hosts.iter_mut().filter_map(|it| it.process.as_mut());
             let mut promoted = processes.filter(|it| primary == Some(it.node.id()));
             let mut promoted = promoted.next();
             let lossy = self.swarm.settings.acknowledge == Acknowledge::Primary;
-            for key in keys_of(place) {
+            for key in keys_of(state) {
                 let floor = &mut self.oracle.floor[usize::from(key)];
                 if emptied {
                     *floor = 0;
@@ -172,16 +172,15 @@ impl World {
                     *floor = held.min(*floor);
                 }
             }
-            self.counters
-                .add_if("failovers", old.epoch > 0 && !emptied);
+            self.counters.add_if("failovers", old.epoch > 0 && !emptied);
         }
     }
 
     /// Checks that a node removed by the operator holds no shard.
-    pub(super) fn judge_departure(&self, at: usize) {
+    pub(super) fn check_removal(&self, at: usize) {
         let Some(id) = self.id(at) else { return };
-        let holds = |(_, place): &(u32, &Shard)| {
-            place.primary.as_ref() == Some(&id) || place.has_in_sync(&id)
+        let holds = |(_, state): &(u32, &Shard)| {
+            state.primary.as_ref() == Some(&id) || state.has_in_sync(&id)
         };
         let held = (0..).zip(&self.group.map.shards).find(holds);
         assert!(
@@ -191,22 +190,22 @@ impl World {
         );
     }
 
-    fn judge_emptied(&mut self, place: &Shard, old: &Shard) {
-        for other in &self.places {
+    fn check_emptied(&mut self, state: &Shard, old: &Shard) {
+        for other in &self.hosts {
             let Some(id) = other.process.as_ref().map(|process| process.node.id()) else {
                 continue;
             };
             assert!(
                 !old.has_in_sync(id),
                 "emptied: epoch {} begins without its keys, which {id} holds",
-                place.epoch
+                state.epoch
             );
         }
-        let acknowledged = keys_of(place).any(|key| self.oracle.floor(key) > 0);
+        let acknowledged = keys_of(state).any(|key| self.oracle.floor(key) > 0);
         assert!(
             !(self.swarm.one_crash && acknowledged),
             "lost: one crash, and epoch {} begins without its keys",
-            place.epoch
+            state.epoch
         );
         self.counters
             .add_if("shards that restarted empty", old.epoch > 0);

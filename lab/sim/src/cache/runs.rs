@@ -7,7 +7,7 @@ use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
 /// The counters that a long run must reach.
-const DEMANDED: [&str; 29] = [
+const REQUIRED_COVERAGE: [&str; 29] = [
     "writes acknowledged",
     "reads",
     "stale reads",
@@ -49,7 +49,7 @@ impl Simulation for Cache {
     }
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
-        counters.without(DEMANDED.into_iter())
+        counters.without(REQUIRED_COVERAGE.into_iter())
     }
 
     fn bugs() -> Vec<Bug> {

@@ -1,7 +1,7 @@
 //! A process's data: the real engine, accessed with Redis commands. Values consist of write numbers, so a lost or duplicated
 //! write is detected.
 
-use quorate_cache_core::cluster::member::Data;
+use quorate_cache_core::cluster::member::EngineHandle;
 use quorate_cache_core::{Engine, Millis, Outcome, Session, Settings, slot};
 use quorate_resp::Request;
 
@@ -11,9 +11,9 @@ use crate::trace::fingerprint;
 /// The number of keys. It exceeds the send window, so that writes overlap a snapshot.
 pub const KEYS: u8 = 32;
 /// Keys from this number on have a TTL.
-const EXPIRING: u8 = 28;
+const FIRST_EXPIRING_KEY: u8 = 28;
 /// The wall-clock time at the start, in Unix milliseconds.
-const BEGINNING: Millis = 1_700_000_000_000;
+const START_TIME: Millis = 1_700_000_000_000;
 /// How far a wall clock may be ahead, in milliseconds.
 pub const WALL_SKEW: Millis = 20;
 
@@ -23,7 +23,7 @@ pub struct Value {
     /// The latest write's number. Numbers increase in global execution order.
     pub write: u64,
     /// A hash of the whole value.
-    pub sum: u64,
+    pub checksum: u64,
 }
 
 /// An engine with its wall-clock offset.
@@ -46,7 +46,7 @@ pub fn slot_of(number: u8) -> u16 {
 
 /// Whether a key has a short TTL.
 pub fn expires(number: u8) -> bool {
-    number >= EXPIRING
+    number >= FIRST_EXPIRING_KEY
 }
 
 impl Store {
@@ -65,15 +65,15 @@ impl Store {
     }
 
     /// The node's handle to the engine.
-    pub fn data(&mut self, now: Time) -> Data<'_> {
-        Data {
+    pub fn data(&mut self, now: Time) -> EngineHandle<'_> {
+        EngineHandle {
             now: self.wall(now),
             engine: &mut self.engine,
         }
     }
 
     fn wall(&self, now: Time) -> Millis {
-        BEGINNING + self.ahead + now / 1000
+        START_TIME + self.ahead + now / 1000
     }
 
     /// Sets or appends to a value. Returns `None` if the slot is not served here.
@@ -81,14 +81,14 @@ impl Store {
         &mut self,
         number: u8,
         write: u64,
-        adds: bool,
-        lives: Time,
+        appends: bool,
+        ttl: Time,
         now: Time,
     ) -> Option<()> {
         let (key, value) = (key(number), format!("{write};"));
-        let lives = (lives / 1000).to_string();
-        let words: Vec<&str> = match (expires(number), adds) {
-            (true, _) => vec!["SET", &key, &value, "PX", &lives],
+        let ttl = (ttl / 1000).to_string();
+        let words: Vec<&str> = match (expires(number), appends) {
+            (true, _) => vec!["SET", &key, &value, "PX", &ttl],
             (false, true) => vec!["APPEND", &key, &value],
             (false, false) => vec!["SET", &key, &value],
         };
@@ -106,7 +106,7 @@ impl Store {
                 write: latest
                     .and_then(|number| number.parse().ok())
                     .unwrap_or(u64::MAX),
-                sum: fingerprint(value.as_bytes()),
+                checksum: fingerprint(value.as_bytes()),
             }
         }))
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use quorate_cache_core::cluster::{Acknowledge, Layout, Settings};
 
-use crate::network::Odds;
+use crate::network::FaultRates;
 use crate::queue::{Time, ms};
 
 /// How much faster than the slowest clock the fastest may run, in percent.
@@ -21,19 +21,19 @@ pub struct Swarm {
     /// The number of layout changes.
     pub scales: u32,
     /// The maximum number of shards.
-    pub most_shards: u32,
+    pub max_shards: u32,
     /// The minimum and maximum replicas per shard.
     pub replicas: (u32, u32),
     /// How many clients there are.
     pub clients: usize,
     /// How long faults last.
-    pub faults_for: Time,
+    pub fault_duration: Time,
     /// The mean time between two faults.
-    pub fault_every: Time,
+    pub fault_interval: Time,
     /// The mean time that a client waits between two requests.
-    pub think: Time,
+    pub think_time: Time,
     /// The rates of message loss, duplication and delay.
-    pub network: Odds,
+    pub network: FaultRates,
     /// Links between nodes are cut.
     pub partitions: bool,
     /// Links are also cut in one direction only.
@@ -47,9 +47,9 @@ pub struct Swarm {
     /// Processes are paused without noticing.
     pub pauses: bool,
     /// The Raft leader changes spontaneously.
-    pub leaders: bool,
+    pub leader_changes: bool,
     /// Proposals have unknown outcomes, and are applied later or never.
-    pub doubts: bool,
+    pub indeterminate_proposals: bool,
     /// Clocks run at different speeds.
     pub skew: bool,
     /// A single crash is the only fault, so no acknowledged write may be lost.
@@ -70,13 +70,13 @@ impl Swarm {
         let settings = Settings {
             lease: Duration::from_millis(300),
             drift_percent: DRIFT_PERCENT,
-            renew_every: Duration::from_millis(60),
-            silence: Duration::from_millis(rng.u64(130..250)),
+            renew_interval: Duration::from_millis(60),
+            replication_timeout: Duration::from_millis(rng.u64(130..250)),
             acknowledge,
             backlog: 1 << rng.u32(6..16),
-            copy_bytes: 1 << rng.u32(0..10),
+            snapshot_chunk_bytes: 1 << rng.u32(0..10),
             group: (0..voters).map(name).collect(),
-            gather: Duration::from_millis(500),
+            bootstrap_wait: Duration::from_millis(500),
         };
         let layout = Layout {
             generation: 1,
@@ -85,35 +85,36 @@ impl Swarm {
         };
         let one_crash = acknowledge == Acknowledge::Replica && rng.u8(..5) == 0;
         let mut some = || !one_crash && rng.bool();
-        let (partitions, one_way, pauses, leaders) = (some(), some(), some(), some());
-        let (crashes, restarts, doubts, outages) = (some(), some(), some(), some() && some());
-        let mut odds = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
-        let network = Odds {
-            lose: if one_crash { 0 } else { odds(10) },
-            repeat: odds(60),
+        let (partitions, one_way, pauses, leader_changes) = (some(), some(), some(), some());
+        let (crashes, restarts, indeterminate_proposals, outages) =
+            (some(), some(), some(), some() && some());
+        let mut odds = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
+        let network = FaultRates {
+            loss: if one_crash { 0 } else { odds(10) },
+            duplicate: odds(60),
             delay: if one_crash { 0 } else { odds(30) },
         };
         let scales = if one_crash { 0 } else { rng.u32(..5) };
-        let most_shards = if scales == 0 {
+        let max_shards = if scales == 0 {
             shards
         } else {
             rng.u32(shards..=3)
         };
-        let least = u32::from(acknowledge == Acknowledge::Replica);
+        let min = u32::from(acknowledge == Acknowledge::Replica);
         let replicas = match scales {
             0 => (replicas, replicas),
-            _ => (least, rng.u32(replicas..=2)),
+            _ => (min, rng.u32(replicas..=2)),
         };
         Swarm {
             settings,
             layout,
             scales,
-            most_shards,
+            max_shards,
             replicas,
             clients: rng.usize(2..=4),
-            faults_for: ms(rng.u64(1500..4000)),
-            fault_every: ms(rng.u64(60..500)),
-            think: ms(rng.u64(1..10)),
+            fault_duration: ms(rng.u64(1500..4000)),
+            fault_interval: ms(rng.u64(60..500)),
+            think_time: ms(rng.u64(1..10)),
             network,
             partitions,
             one_way,
@@ -121,8 +122,8 @@ impl Swarm {
             restarts,
             outages,
             pauses,
-            leaders,
-            doubts,
+            leader_changes,
+            indeterminate_proposals,
             skew: rng.bool(),
             one_crash,
         }
@@ -131,19 +132,19 @@ impl Swarm {
     /// The maximum number of nodes.
     pub fn nodes(&self) -> usize {
         let nodes = |replicas| self.shards(replicas).1 * (1 + replicas);
-        let most = (self.replicas.0..=self.replicas.1).map(nodes).max();
-        most.unwrap_or(0) as usize
+        let max = (self.replicas.0..=self.replicas.1).map(nodes).max();
+        max.unwrap_or(0) as usize
     }
 
     /// The minimum and maximum number of shards for a replica count. The Raft voters must always remain.
     pub fn shards(&self, replicas: u32) -> (u32, u32) {
         let voters = self.settings.group.len() as u32;
-        let least = voters.div_ceil(1 + replicas);
-        (least, self.most_shards.max(least))
+        let min = voters.div_ceil(1 + replicas);
+        (min, self.max_shards.max(min))
     }
 
     /// The speed of a node's clock, in millionths.
-    pub fn speed(&self, rng: &mut Rng) -> u64 {
+    pub fn clock_rate(&self, rng: &mut Rng) -> u64 {
         let half = u64::from(DRIFT_PERCENT) * 10_000 / 2 - 700;
         match self.skew {
             // Bugs show at the extremes.

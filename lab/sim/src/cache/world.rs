@@ -4,17 +4,19 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use quorate_cache_core::cluster::control;
-use quorate_cache_core::cluster::member::{Effect, Input, Verdict};
-use quorate_cache_core::cluster::{Envelope, Id, Layout, Map, Message, Name, Role, Stream};
+use quorate_cache_core::cluster::member::{Effect, Input, Release};
+use quorate_cache_core::cluster::{
+    ClusterMap, Envelope, Layout, Message, Name, ProcessId, ReplicationMessage, Role,
+};
 
 use super::client::{Client, Op};
 use super::group::Group;
+use super::host::{Host, PendingReply};
 use super::oracle::Oracle;
-use super::process::{Held, Place};
 use super::store::WALL_SKEW;
 use super::swarm::{Swarm, name};
 use crate::counters::Counters;
-use crate::network::{Network, Odd};
+use crate::network::{MessageFault, Network};
 use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
 use crate::trace::{Trace, fingerprint};
@@ -27,7 +29,7 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
         let Some(event) = world.queue.next() else {
             panic!("liveness: nothing will ever happen again")
         };
-        world.take(event);
+        world.handle(event);
     }
     Outcome {
         counters: world.counters,
@@ -40,15 +42,19 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
 #[derive(Debug)]
 pub(super) enum Event {
     /// A process ends its round and releases replies.
-    Wake { at: usize, life: u64 },
+    Wake { at: usize, generation: u64 },
     /// A message arrives.
     Deliver { at: usize, message: Envelope },
     /// A node learns that it cannot reach another.
-    Lost { at: usize, life: u64, name: Name },
+    Disconnected {
+        at: usize,
+        generation: u64,
+        name: Name,
+    },
     /// A controller gets an input from the group or the operator.
     Control {
         at: usize,
-        life: u64,
+        generation: u64,
         input: control::Input,
     },
     /// An event of the group model.
@@ -56,29 +62,29 @@ pub(super) enum Event {
     /// A process starts.
     Start { at: usize },
     /// A process's shutdown grace period ends.
-    Kill { at: usize, life: u64 },
+    Kill { at: usize, generation: u64 },
     /// A client starts a request.
     Client { client: usize },
     /// A request arrives at a node.
     Request { client: usize, op: Op, at: usize },
     /// A reply arrives at a client.
-    Answer {
+    Reply {
         client: usize,
         op: Op,
-        answer: super::client::Answer,
+        reply: super::client::Reply,
     },
     /// A client's request times out.
-    GiveUp { client: usize, number: u64 },
+    ClientTimeout { client: usize, number: u64 },
     /// A fault is injected.
     Fault,
     /// A network partition heals.
-    Mend,
+    Heal,
     /// The desired layout changes.
     Scale,
     /// The operator reconciles.
-    Operate,
+    Reconcile,
     /// The operator receives a map.
-    Observed { map: Arc<Map> },
+    Observed { map: Arc<ClusterMap> },
     /// Faults end.
     EndOfFaults,
     /// Liveness is checked.
@@ -107,7 +113,7 @@ pub(super) struct World {
     pub nodes: usize,
     pub queue: Queue<Event>,
     pub network: Network,
-    pub places: Vec<Place>,
+    pub hosts: Vec<Host>,
     pub group: Group,
     pub clients: Vec<Client>,
     pub oracle: Oracle,
@@ -121,18 +127,18 @@ impl World {
     fn new(seed: u64, print: bool) -> Self {
         let mut rng = Rng::with_seed(seed);
         let swarm = Swarm::draw(&mut rng);
-        let place = |number| Place {
+        let host = |number| Host {
             name: name(number),
             zone: format!("z-{}", number % 3),
-            speed: swarm.speed(&mut rng),
+            clock_rate: swarm.clock_rate(&mut rng),
             wall_ahead: rng.u64(..=WALL_SKEW),
-            life: 0,
+            generation: 0,
             paused_until: 0,
             process: None,
         };
-        let places: Vec<Place> = (0..swarm.nodes()).map(place).collect();
+        let hosts: Vec<Host> = (0..swarm.nodes()).map(host).collect();
         World {
-            network: Network::new(places.len(), swarm.network, true),
+            network: Network::new(hosts.len(), swarm.network, true),
             clients: (0..swarm.clients).map(|_| Client::default()).collect(),
             group: Group::default(),
             oracle: Oracle::default(),
@@ -143,7 +149,7 @@ impl World {
             queue: Queue::default(),
             layout: swarm.layout,
             nodes: 0,
-            places,
+            hosts,
             swarm,
             rng,
         }
@@ -153,16 +159,16 @@ impl World {
         let swarm = format!("{:?}", self.swarm);
         self.trace
             .event(0, &[fingerprint(swarm.as_bytes())], || swarm);
-        self.queue.at(0, Event::Operate);
+        self.queue.at(0, Event::Reconcile);
         self.queue.at(0, Event::Group(super::group::Event::Tick));
         for client in 0..self.clients.len() {
             self.queue.at(ms(100), Event::Client { client });
         }
         // Elect the first primaries without faults, so that there is data to lose.
         self.queue.at(ms(600), Event::Fault);
-        let end = ms(600) + self.swarm.faults_for;
+        let end = ms(600) + self.swarm.fault_duration;
         for _ in 0..self.swarm.scales {
-            let scaled = ms(600) + self.rng.u64(..self.swarm.faults_for);
+            let scaled = ms(600) + self.rng.u64(..self.swarm.fault_duration);
             self.queue.at(scaled, Event::Scale);
         }
         self.queue.at(end, Event::EndOfFaults);
@@ -172,40 +178,48 @@ impl World {
         self.queue.now()
     }
 
-    fn take(&mut self, event: Event) {
+    fn handle(&mut self, event: Event) {
         if let Some(until) = self.paused(&event) {
             return self.queue.at(until, event);
         }
         match event {
-            Event::Wake { at, life } => self.wake(at, life),
+            Event::Wake { at, generation } => self.wake(at, generation),
             Event::Deliver { at, message } => self.deliver(at, message),
-            Event::Lost { at, life, name } => {
-                if self.lives(at, life) {
-                    self.give(at, Input::Lost(name));
+            Event::Disconnected {
+                at,
+                generation,
+                name,
+            } => {
+                if self.is_running(at, generation) {
+                    self.step_node(at, Input::Disconnected(name));
                 }
             }
-            Event::Control { at, life, input } => {
-                if self.lives(at, life) {
-                    self.control(at, input);
+            Event::Control {
+                at,
+                generation,
+                input,
+            } => {
+                if self.is_running(at, generation) {
+                    self.step_controller(at, input);
                 }
             }
-            Event::Group(event) => self.group_acts(event),
+            Event::Group(event) => self.on_group_event(event),
             Event::Start { at } => self.start(at),
-            Event::Kill { at, life } => {
-                if self.lives(at, life) {
+            Event::Kill { at, generation } => {
+                if self.is_running(at, generation) {
                     self.kill(at);
                     self.queue.after(ms(5), Event::Start { at });
                 }
             }
-            Event::Client { client } => self.client_acts(client),
+            Event::Client { client } => self.start_request(client),
             Event::Request { client, op, at } => self.request(client, op, at),
-            Event::Answer { client, op, answer } => self.client_hears(client, op, answer),
-            Event::GiveUp { client, number } => self.client_gives_up(client, number),
+            Event::Reply { client, op, reply } => self.on_reply(client, op, reply),
+            Event::ClientTimeout { client, number } => self.on_client_timeout(client, number),
             Event::Fault => self.fault(),
-            Event::Mend => self.network.mend(),
+            Event::Heal => self.network.restore_links(),
             Event::Scale => self.scale(),
-            Event::Operate => self.operate(),
-            Event::Observed { map } => self.observed(&map),
+            Event::Reconcile => self.reconcile(),
+            Event::Observed { map } => self.on_observed(&map),
             Event::EndOfFaults => self.end_faults(),
             Event::Check => self.check(),
         }
@@ -215,66 +229,66 @@ impl World {
     fn paused(&self, event: &Event) -> Option<Time> {
         let (Event::Wake { at, .. }
         | Event::Deliver { at, .. }
-        | Event::Lost { at, .. }
+        | Event::Disconnected { at, .. }
         | Event::Control { at, .. }
         | Event::Request { at, .. }) = event
         else {
             return None;
         };
-        let until = self.places[*at].paused_until;
+        let until = self.hosts[*at].paused_until;
         (until > self.now()).then_some(until)
     }
 
-    pub fn lives(&self, at: usize, life: u64) -> bool {
-        self.places[at].life == life && self.places[at].process.is_some()
+    pub fn is_running(&self, at: usize, generation: u64) -> bool {
+        self.hosts[at].generation == generation && self.hosts[at].process.is_some()
     }
 
     fn start(&mut self, at: usize) {
-        if self.places[at].process.is_some() || at >= self.nodes {
+        if self.hosts[at].process.is_some() || at >= self.nodes {
             return;
         }
         let (now, incarnation) = (self.now(), self.rng.u64(..));
-        let place = &mut self.places[at];
-        place.start(now, incarnation, &self.swarm.settings);
+        let host = &mut self.hosts[at];
+        host.start(now, incarnation, &self.swarm.settings);
         self.trace.event(now, &[1, at as u64, incarnation], || {
-            format!("{} starts as #{:04x}", place.name, incarnation as u16)
+            format!("{} starts as #{:04x}", host.name, incarnation as u16)
         });
-        self.poke(at, now);
+        self.schedule_wake(at, now);
     }
 
     /// Kills a process, which loses its data.
     pub fn kill(&mut self, at: usize) {
         let now = self.now();
-        let place = &mut self.places[at];
-        place.paused_until = 0;
-        if place.process.take().is_some() {
-            let name = &place.name;
+        let host = &mut self.hosts[at];
+        host.paused_until = 0;
+        if host.process.take().is_some() {
+            let name = &host.name;
             self.trace
                 .event(now, &[2, at as u64], || format!("{name} dies"));
         }
     }
 
     /// Schedules a process to run at a time, unless it is already due earlier.
-    pub fn poke(&mut self, at: usize, time: Time) {
-        let place = &mut self.places[at];
-        let Some(process) = &mut place.process else {
+    pub fn schedule_wake(&mut self, at: usize, time: Time) {
+        let host = &mut self.hosts[at];
+        let Some(process) = &mut host.process else {
             return;
         };
         if process.wake_at.is_none_or(|wake| time < wake) {
             process.wake_at = Some(time);
-            let life = place.life;
-            self.queue.at(time, Event::Wake { at, life });
+            let generation = host.generation;
+            self.queue.at(time, Event::Wake { at, generation });
         }
     }
 
     /// Ends a round: sends to the replicas first, and then releases replies.
-    fn wake(&mut self, at: usize, life: u64) {
+    fn wake(&mut self, at: usize, generation: u64) {
         let now = self.now();
-        if !self.lives(at, life) {
+        if !self.is_running(at, generation) {
             return;
         }
-        let clock = self.places[at].clock(now);
-        let Some(process) = &mut self.places[at].process else {
+        let clock = self.hosts[at].clock(now);
+        let Some(process) = &mut self.hosts[at].process else {
             return;
         };
         if process.wake_at.is_none_or(|wake| wake > now) {
@@ -287,9 +301,9 @@ impl World {
         process.node.flush(clock, &mut data, &mut effects);
         let due = process.controller.as_ref();
         let due = due.is_some_and(|controller| controller.deadline() <= clock);
-        self.carry_out(at, effects);
+        self.apply_effects(at, effects);
         if due {
-            self.control(at, control::Input::Tick);
+            self.step_controller(at, control::Input::Tick);
         }
         self.release(at);
         self.sleep(at);
@@ -297,33 +311,33 @@ impl World {
 
     fn sleep(&mut self, at: usize) {
         let now = self.now();
-        let place = &self.places[at];
-        let Some(process) = &place.process else {
+        let host = &self.hosts[at];
+        let Some(process) = &host.process else {
             return;
         };
         let controller = process.controller.iter().map(|it| it.deadline());
         let deadline = controller.chain([process.node.deadline()]).min();
-        let time = deadline.map_or(now, |deadline| place.time_of(deadline, now));
-        self.poke(at, time.max(now + 100));
+        let time = deadline.map_or(now, |deadline| host.time_of(deadline, now));
+        self.schedule_wake(at, time.max(now + 100));
     }
 
     /// Sends, keeps or discards each pending reply.
     fn release(&mut self, at: usize) {
-        let clock = self.places[at].clock(self.now());
-        let Some(process) = &mut self.places[at].process else {
+        let clock = self.hosts[at].clock(self.now());
+        let Some(process) = &mut self.hosts[at].process else {
             return;
         };
         let mut leaving = Vec::new();
         let node = &process.node;
         process
             .replies
-            .retain_mut(|held| match node.verdict(held.barrier, clock) {
-                Verdict::Wait => true,
-                Verdict::Gone => {
+            .retain_mut(|held| match node.release(held.barrier, clock) {
+                Release::Wait => true,
+                Release::Discard => {
                     self.counters.add("replies discarded");
                     false
                 }
-                Verdict::Go => {
+                Release::Send => {
                     leaving.push((held.client, held.op, held.value, held.owner));
                     false
                 }
@@ -334,34 +348,34 @@ impl World {
     }
 
     /// Gives a node an input.
-    pub fn give(&mut self, at: usize, input: Input) {
+    pub fn step_node(&mut self, at: usize, input: Input) {
         let now = self.now();
-        let clock = self.places[at].clock(now);
-        let Some(process) = &mut self.places[at].process else {
+        let clock = self.hosts[at].clock(now);
+        let Some(process) = &mut self.hosts[at].process else {
             return;
         };
         let mut effects = Vec::new();
         let mut data = process.store.data(now);
         process.node.step(input, clock, &mut data, &mut effects);
-        self.carry_out(at, effects);
+        self.apply_effects(at, effects);
         let pause = self.rng.u64(..200);
-        self.poke(at, now + pause);
+        self.schedule_wake(at, now + pause);
     }
 
-    fn carry_out(&mut self, at: usize, effects: Vec<Effect>) {
+    fn apply_effects(&mut self, at: usize, effects: Vec<Effect>) {
         for effect in effects {
             match effect {
                 Effect::Send { to, message } => self.send(at, &to, message),
-                Effect::Role(role) => self.became(at, role),
-                Effect::Left => {
+                Effect::RoleChanged(role) => self.on_role_change(at, role),
+                Effect::ShutdownComplete => {
                     self.counters.add("graceful shutdowns");
                     self.kill(at);
                     let delay = ms(self.rng.u64(..100));
                     self.queue.after(delay, Event::Start { at });
                 }
-                Effect::End(why) => {
+                Effect::Fatal(why) => {
                     self.counters.add("fatal exits");
-                    let name = &self.places[at].name;
+                    let name = &self.hosts[at].name;
                     let now = self.queue.now();
                     self.trace
                         .event(now, &[3, at as u64], || format!("{name} ends: {why}"));
@@ -372,12 +386,12 @@ impl World {
         }
     }
 
-    fn became(&mut self, at: usize, role: Role) {
+    fn on_role_change(&mut self, at: usize, role: Role) {
         let now = self.now();
-        let place = &self.places[at];
+        let host = &self.hosts[at];
         self.trace
             .event(now, &[4, at as u64, role_number(role)], || {
-                format!("{} becomes {role:?}", place.name)
+                format!("{} becomes {role:?}", host.name)
             });
         self.counters
             .add_if("primaries", matches!(role, Role::Primary { .. }));
@@ -386,10 +400,10 @@ impl World {
     pub fn send(&mut self, at: usize, to: &Name, message: Message) {
         let now = self.now();
         let Some(from) = self.id(at) else { return };
-        let Some(target) = self.places.iter().position(|place| place.name == *to) else {
+        let Some(target) = self.hosts.iter().position(|host| host.name == *to) else {
             panic!("{from} sends to {to}, which does not exist")
         };
-        self.note(&message);
+        self.count_resync(&message);
         let mut message = Envelope { from, message };
         if self.rng.u8(..16) == 0 {
             let read = Envelope::decode(message.encode());
@@ -401,16 +415,23 @@ impl World {
             true => vec![now + 1],
             false => network.arrivals(at, target, now, &mut self.rng, |odd| {
                 counters.add(match odd {
-                    Odd::Lost => "messages lost",
-                    Odd::Twice => "messages delivered twice",
-                    Odd::Late => "messages delivered after newer ones",
+                    MessageFault::Lost => "messages lost",
+                    MessageFault::Duplicated => "messages delivered twice",
+                    MessageFault::Reordered => "messages delivered after newer ones",
                 });
             }),
         };
-        let there = self.places[target].process.is_some();
+        let there = self.hosts[target].process.is_some();
         if (arrivals.is_empty() || !there) && self.rng.bool() {
-            let (life, name) = (self.places[at].life, to.clone());
-            self.queue.after(ms(2), Event::Lost { at, life, name });
+            let (generation, name) = (self.hosts[at].generation, to.clone());
+            self.queue.after(
+                ms(2),
+                Event::Disconnected {
+                    at,
+                    generation,
+                    name,
+                },
+            );
         }
         for time in arrivals {
             let message = message.clone();
@@ -424,14 +445,14 @@ impl World {
         }
     }
 
-    fn note(&mut self, message: &Message) {
-        use quorate_cache_core::cluster::Piece;
-        if let Message::Stream(Stream::Feed { piece, .. }) = message {
-            match piece {
-                Piece::Resume { .. } => self.counters.add("partial resyncs"),
-                Piece::Begin { .. } => self.counters.add("full resyncs started"),
-                Piece::Renew { .. } => self.counters.add("slot resyncs"),
-                Piece::Whole => self.counters.add("snapshots completed"),
+    fn count_resync(&mut self, message: &Message) {
+        use quorate_cache_core::cluster::Payload;
+        if let Message::Replication(ReplicationMessage::Data { payload, .. }) = message {
+            match payload {
+                Payload::PartialResync { .. } => self.counters.add("partial resyncs"),
+                Payload::FullResync { .. } => self.counters.add("full resyncs started"),
+                Payload::SlotResync { .. } => self.counters.add("slot resyncs"),
+                Payload::SnapshotEnd => self.counters.add("snapshots completed"),
                 _ => {}
             }
         }
@@ -439,24 +460,26 @@ impl World {
 
     fn deliver(&mut self, at: usize, Envelope { from, message }: Envelope) {
         let now = self.now();
-        let place = &self.places[at];
-        if place.process.is_none() {
+        let host = &self.hosts[at];
+        if host.process.is_none() {
             return;
         }
         self.trace
             .event(now, &[5, at as u64, from.incarnation], || {
-                format!("{} <- {from}: {}", place.name, brief(&message))
+                format!("{} <- {from}: {}", host.name, brief(&message))
             });
         match message {
-            Message::Ask(ask) => self.control(at, control::Input::Ask { from, ask }),
-            message => self.give(at, Input::Message { from, message }),
+            Message::Request(request) => {
+                self.step_controller(at, control::Input::Request { from, request })
+            }
+            message => self.step_node(at, Input::Message { from, message }),
         }
     }
 
     /// Gives a controller an input.
-    pub fn control(&mut self, at: usize, input: control::Input) {
-        let clock = self.places[at].clock(self.now());
-        let process = self.places[at].process.as_mut();
+    pub fn step_controller(&mut self, at: usize, input: control::Input) {
+        let clock = self.hosts[at].clock(self.now());
+        let process = self.hosts[at].process.as_mut();
         let Some(controller) = process.and_then(|process| process.controller.as_mut()) else {
             return;
         };
@@ -473,18 +496,18 @@ impl World {
     }
 
     /// The id of a host's running process.
-    pub fn id(&self, at: usize) -> Option<Id> {
-        let process = self.places[at].process.as_ref();
+    pub fn id(&self, at: usize) -> Option<ProcessId> {
+        let process = self.hosts[at].process.as_ref();
         process.map(|process| process.node.id().clone())
     }
 
     /// Queues a reply until its barrier holds.
-    pub fn hold(&mut self, at: usize, held: Held) {
-        if let Some(process) = &mut self.places[at].process {
+    pub fn hold(&mut self, at: usize, held: PendingReply) {
+        if let Some(process) = &mut self.hosts[at].process {
             process.replies.push(held);
         }
         let pause = self.rng.u64(..200);
-        self.poke(at, self.queue.now() + pause);
+        self.schedule_wake(at, self.queue.now() + pause);
     }
 }
 
@@ -498,9 +521,9 @@ fn role_number(role: Role) -> u64 {
 
 /// A message for the trace, with a map reduced to its version.
 fn brief(message: &Message) -> String {
-    use quorate_cache_core::cluster::Tell;
+    use quorate_cache_core::cluster::ControllerResponse;
     match message {
-        Message::Tell(Tell::Map(map)) => format!("map {}", map.version),
+        Message::Response(ControllerResponse::Map(map)) => format!("map {}", map.version),
         message => format!("{message:?}"),
     }
 }

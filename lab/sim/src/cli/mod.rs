@@ -1,6 +1,6 @@
 //! Command line options and output shared by all `quorate-sim` subcommands.
 
-mod hunt;
+mod planted;
 mod recorded;
 
 use std::num::NonZero;
@@ -12,10 +12,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail};
 use quorate_sim::{Failure, Simulation, run_seed, run_seeds};
 
-use hunt::hunt;
+use planted::find_planted_bug;
 
 /// A run with at least this many seeds must reach every coverage counter.
-const ENOUGH_SEEDS: u64 = 1000;
+const MIN_SEEDS_FOR_COVERAGE: u64 = 1000;
 
 /// Options of a simulation run.
 #[derive(Debug, clap::Args)]
@@ -62,18 +62,18 @@ pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
         .unwrap_or_else(|| available_parallelism().map_or(1, NonZero::get));
     let seeds = arguments.first..arguments.first.saturating_add(arguments.seeds);
     if let Some(name) = &arguments.plant {
-        return hunt::<S>(arguments, name, &seeds, threads);
+        return find_planted_bug::<S>(arguments, name, &seeds, threads);
     }
     if let Some(seed) = arguments.seed {
-        let outcome = run_seed::<S>(seed, arguments.trace).or_else(broken::<S, _>)?;
+        let outcome = run_seed::<S>(seed, arguments.trace).or_else(report_failure::<S, _>)?;
         let (length, hash) = (outcome.length, outcome.hash);
         println!("seed {seed}: {length} {}, trace {hash:016x}", S::UNIT);
         println!("{}", outcome.counters);
         return Ok(());
     }
-    let last_told = Mutex::new(Instant::now());
-    let tell = |done: u64| {
-        let Ok(mut last) = last_told.lock() else {
+    let last_report = Mutex::new(Instant::now());
+    let report_progress = |done: u64| {
+        let Ok(mut last) = last_report.lock() else {
             return;
         };
         if last.elapsed() > Duration::from_secs(5) {
@@ -82,17 +82,18 @@ pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
         }
     };
     let longest = arguments.seconds.map_or(Duration::MAX, Duration::from_secs);
-    let report = run_seeds::<S>(seeds, threads, longest, &tell).or_else(broken::<S, _>)?;
+    let report = run_seeds::<S>(seeds, threads, longest, &report_progress)
+        .or_else(report_failure::<S, _>)?;
     let (length, longest) = (report.length, report.longest);
     println!("{report}; {length} {}, {longest} in the longest", S::UNIT);
     let missing = S::missing(&report.counters);
-    if report.seeds >= ENOUGH_SEEDS && !missing.is_empty() {
+    if report.seeds >= MIN_SEEDS_FOR_COVERAGE && !missing.is_empty() {
         bail!("never reached: {}", missing.join(", "));
     }
     Ok(())
 }
 
-fn broken<S: Simulation, T>(Failure { seed, what }: Failure) -> Result<T> {
+fn report_failure<S: Simulation, T>(Failure { seed, what }: Failure) -> Result<T> {
     let name = S::NAME;
     bail!("seed {seed}: {what}\nreproduce with: quorate-sim {name} --seed {seed} --trace")
 }

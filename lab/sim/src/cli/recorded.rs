@@ -25,7 +25,8 @@ impl Recorded {
             let (name, seed) = line.split_once(' ')?;
             Some((name.to_owned(), seed.parse().ok()?))
         };
-        let seed = |line| seed(line).with_context(|| format!("`{line}` is not of the form NAME SEED"));
+        let seed =
+            |line| seed(line).with_context(|| format!("`{line}` is not of the form NAME SEED"));
         lines.map(seed).collect::<Result<_>>().map(Self)
     }
 
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn file_round_trips() {
         let mut recorded = Recorded::default();
         for (name, seed) in [("Late", 7), ("Early", 12), ("Gone", 1)] {
             recorded.set(name, seed);

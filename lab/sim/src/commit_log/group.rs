@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::control::Input;
-use quorate_commit_log_core::cluster::{FEATURE_LEVEL, Keepers, Machine, State};
+use quorate_commit_log_core::cluster::{
+    ClusterMetadata, FEATURE_LEVEL, MetadataMachine, PartitionState,
+};
 
 use super::world::{Event as Happens, World};
 use crate::queue::{Time, ms};
@@ -19,11 +21,11 @@ pub enum Event {
     /// A proposal reaches the log.
     Commit {
         at: usize,
-        life: u64,
+        generation: u64,
         ticket: u64,
         commands: Bytes,
         /// Whether the proposer was already told that the outcome is unknown.
-        told: bool,
+        is_abandoned: bool,
     },
 }
 
@@ -31,22 +33,22 @@ pub enum Event {
 #[derive(Debug, Default)]
 pub struct Group {
     /// The committed metadata.
-    pub state: Arc<State>,
+    pub state: Arc<ClusterMetadata>,
     pub leader: Option<usize>,
     /// When the current leader was elected.
     pub led_since: Time,
     /// Since when the leader has no quorum.
-    alone_since: Option<Time>,
+    no_quorum_since: Option<Time>,
     /// Each member's process generation and the leader that it knows.
-    believed: BTreeMap<usize, (u64, Option<usize>)>,
+    known_leaders: BTreeMap<usize, (u64, Option<usize>)>,
 }
 
 impl World {
     /// Whether a member is connected to a quorum, counting itself.
     fn reaches_majority(&self, at: usize) -> bool {
         let reached = (0..self.swarm.voters()).filter(|other| {
-            let place = &self.places[*other];
-            let runs = place.process.is_some() && place.paused_until <= self.now();
+            let node = &self.nodes[*other];
+            let runs = node.process.is_some() && node.paused_until <= self.now();
             let linked = !self.network.is_cut(at, *other) && !self.network.is_cut(*other, at);
             runs && (at == *other || linked)
         });
@@ -56,72 +58,83 @@ impl World {
     pub(super) fn propose(&mut self, at: usize, ticket: u64, commands: Bytes) {
         let commit = Event::Commit {
             at,
-            life: self.places[at].life,
+            generation: self.nodes[at].generation,
             ticket,
             commands,
-            told: false,
+            is_abandoned: false,
         };
         let delay = self.rng.u64(300..3000);
         self.queue.after(delay, Happens::Group(commit));
     }
 
-    pub(super) fn group_acts(&mut self, event: Event) {
+    pub(super) fn step_group(&mut self, event: Event) {
         match event {
-            Event::Tick => self.group_ticks(),
+            Event::Tick => self.tick_group(),
             Event::Commit {
                 at,
-                life,
+                generation,
                 ticket,
                 commands,
-                told,
-            } => self.commit(at, life, ticket, commands, told),
+                is_abandoned: told,
+            } => self.commit(at, generation, ticket, commands, told),
         }
     }
 
-    fn commit(&mut self, at: usize, life: u64, ticket: u64, commands: Bytes, told: bool) {
-        let doubt = self.swarm.doubts && !told && self.rng.u8(..12) == 0;
-        if !told && (doubt || !self.reaches_majority(at)) {
+    fn commit(&mut self, at: usize, generation: u64, ticket: u64, commands: Bytes, told: bool) {
+        let is_indeterminate = self.swarm.unknown_outcomes && !told && self.rng.u8(..12) == 0;
+        if !told && (is_indeterminate || !self.reaches_majority(at)) {
             self.counters.add("proposals with an unknown outcome");
             if self.rng.bool() {
                 let late = Event::Commit {
                     at,
-                    life,
+                    generation,
                     ticket,
                     commands,
-                    told: true,
+                    is_abandoned: true,
                 };
                 let delay = ms(self.rng.u64(1..900));
                 self.queue.after(delay, Happens::Group(late));
             }
-            let answer = None;
+            let response = None;
             return self.queue.after(
                 ms(200),
                 Happens::Control {
                     at,
-                    life,
-                    input: Input::Proposed { ticket, answer },
+                    generation,
+                    input: Input::Proposed { ticket, response },
                 },
             );
         }
-        let answer = Some(self.apply(at, commands));
+        let response = Some(self.apply(at, commands));
         if !told {
-            let input = Input::Proposed { ticket, answer };
+            let input = Input::Proposed { ticket, response };
             // Deliver the outcome after the new metadata.
             let delay = self.rng.u64(400..2000);
-            self.queue
-                .after(delay, Happens::Control { at, life, input });
+            self.queue.after(
+                delay,
+                Happens::Control {
+                    at,
+                    generation,
+                    input,
+                },
+            );
         }
     }
 
     fn apply(&mut self, at: usize, commands: Bytes) -> Bytes {
         let before = Arc::clone(&self.group.state);
-        let mut state = State::clone(&before);
-        let answer = Machine::run(&mut state, commands).expect("a proposed command decodes");
+        let mut state = ClusterMetadata::clone(&before);
+        let response =
+            MetadataMachine::run(&mut state, commands).expect("a proposed command decodes");
         let now = self.now();
         self.trace.event(now, &[6, state.version as u64], || {
-            format!("the group has state {}: {}", state.version, told(&state))
+            format!(
+                "the group has state {}: {}",
+                state.version,
+                describe(&state)
+            )
         });
-        self.note_leaders(&before, &state);
+        self.count_leader_changes(&before, &state);
         self.group.state = Arc::new(state);
         for other in 0..self.swarm.voters() {
             if other == at || self.reaches_majority(other) {
@@ -129,69 +142,83 @@ impl World {
                     0 if other != at => ms(self.rng.u64(1..80)),
                     _ => self.rng.u64(100..390),
                 };
-                self.spread(other, delay);
+                self.send_metadata(other, delay);
             }
         }
-        answer
+        response
     }
 
-    fn note_leaders(&mut self, before: &State, after: &State) {
+    fn count_leader_changes(&mut self, before: &ClusterMetadata, after: &ClusterMetadata) {
         for (name, topic) in &after.topics {
             let old = before.topics.get(name);
-            for (index, keepers) in topic.partitions.iter().enumerate() {
+            for (index, partition_state) in topic.partitions.iter().enumerate() {
                 let old = old.and_then(|old| old.partitions.get(index));
                 let was = old.map(|old| old.leader);
-                let is_new = was.is_some_and(|was| was != keepers.leader);
-                let leads = keepers.leader != Keepers::NOBODY;
-                self.counters.add_if("partition leader changes", is_new && leads);
+                let is_new = was.is_some_and(|was| was != partition_state.leader);
+                let leads = partition_state.leader != PartitionState::NO_LEADER;
+                self.counters
+                    .add_if("partition leader changes", is_new && leads);
                 self.counters
                     .add_if("leaderless partitions", is_new && !leads);
-                let stood_by = old.is_some_and(|old| old.stand_by.contains(&keepers.leader));
+                let was_in_elr = old.is_some_and(|old| old.elr.contains(&partition_state.leader));
                 self.counters
-                    .add_if("leaders elected from the ELR", is_new && stood_by);
-                let more = old.is_some_and(|old| old.in_sync.len() < keepers.in_sync.len());
+                    .add_if("leaders elected from the ELR", is_new && was_in_elr);
+                let more = old.is_some_and(|old| old.isr.len() < partition_state.isr.len());
                 self.counters.add_if("ISR expansions", more);
-                let is_first = keepers.replicas.first() == Some(&keepers.leader);
-                let is_well = was.is_some_and(|was| keepers.in_sync.contains(&was));
+                let is_first = partition_state.replicas.first() == Some(&partition_state.leader);
+                let is_well = was.is_some_and(|was| partition_state.isr.contains(&was));
                 self.counters
                     .add_if("preferred leader elections", is_new && is_first && is_well);
             }
         }
     }
 
-    fn spread(&mut self, at: usize, delay: Time) {
-        let (life, input) = (
-            self.places[at].life,
+    fn send_metadata(&mut self, at: usize, delay: Time) {
+        let (generation, input) = (
+            self.nodes[at].generation,
             Input::State(Arc::clone(&self.group.state)),
         );
-        self.queue
-            .after(delay, Happens::Control { at, life, input });
+        self.queue.after(
+            delay,
+            Happens::Control {
+                at,
+                generation,
+                input,
+            },
+        );
     }
 
-    fn group_ticks(&mut self) {
+    fn tick_group(&mut self) {
         let now = self.now();
         let leads = self
             .group
             .leader
             .is_some_and(|at| self.reaches_majority(at));
-        let since = self.group.alone_since.filter(|_| !leads);
-        self.group.alone_since = (!leads).then_some(since.unwrap_or(now));
+        let since = self.group.no_quorum_since.filter(|_| !leads);
+        self.group.no_quorum_since = (!leads).then_some(since.unwrap_or(now));
         if since.is_some_and(|since| now > since + ms(100)) {
             self.elect();
         }
         for at in 0..self.swarm.voters() {
-            let life = self.places[at].life;
-            let believes = (life, self.group.leader);
+            let generation = self.nodes[at].generation;
+            let believes = (generation, self.group.leader);
             // A partitioned member keeps its stale view.
             if !self.reaches_majority(at) || self.rng.u8(..3) == 0 {
                 continue;
             }
-            if self.group.believed.insert(at, believes) != Some(believes) {
+            if self.group.known_leaders.insert(at, believes) != Some(believes) {
                 let leader = Input::Leader(self.group.leader.map(|at| at as i32));
                 for input in [Input::Level(FEATURE_LEVEL), leader] {
-                    self.queue.after(1, Happens::Control { at, life, input });
+                    self.queue.after(
+                        1,
+                        Happens::Control {
+                            at,
+                            generation,
+                            input,
+                        },
+                    );
                 }
-                self.spread(at, 2);
+                self.send_metadata(at, 2);
             }
         }
         let pause = ms(self.rng.u64(10..40));
@@ -215,17 +242,17 @@ impl World {
 }
 
 /// Describes the partition states for the trace.
-fn told(state: &State) -> String {
+fn describe(state: &ClusterMetadata) -> String {
     let topics = state.topics.iter().map(|(name, topic)| {
-        let partitions = topic.partitions.iter().map(|keepers| {
-            let Keepers {
+        let partitions = topic.partitions.iter().map(|partition_state| {
+            let PartitionState {
                 leader,
                 epoch,
-                in_sync,
-                stand_by,
+                isr,
+                elr: stand_by,
                 ..
-            } = keepers;
-            format!("{leader} in {epoch} of {in_sync:?} and {stand_by:?}")
+            } = partition_state;
+            format!("{leader} in {epoch} of {isr:?} and {stand_by:?}")
         });
         // The offsets topic has many partitions.
         let first: Vec<_> = partitions.take(3).collect();

@@ -13,8 +13,8 @@
 //! | `liveness` | the recovery check after faults end |
 
 mod client;
-mod ending;
 mod group;
+mod liveness;
 mod nemesis;
 mod oracle;
 mod process;

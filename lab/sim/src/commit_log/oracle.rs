@@ -2,34 +2,39 @@
 
 use std::collections::BTreeMap;
 
-use quorate_check::commit_log::{Anomaly, Records, Spot};
+use quorate_check::commit_log::{Anomaly, LogChecker, RecordPosition};
 
 use super::client::key_of;
 
 /// Checks what the clients observe.
 #[derive(Debug)]
 pub struct Oracle {
-    records: Records,
+    records: LogChecker,
     /// The group's last acknowledged offset commit.
     pub committed: i64,
 }
 
-fn hold(verdict: Result<(), Anomaly>) {
+fn assert_ok(verdict: Result<(), Anomaly>) {
     verdict.unwrap_or_else(|anomaly| panic!("{anomaly}"));
 }
 
 impl Oracle {
     pub fn new(compacts: bool) -> Self {
         Self {
-            records: Records::new(compacts),
+            records: LogChecker::new(compacts),
             committed: 0,
         }
     }
 
     /// Records the offsets that a producer got for a batch.
-    pub fn acknowledged(&mut self, client: usize, (partition, first): Spot, values: &[u64]) {
+    pub fn acknowledged(
+        &mut self,
+        client: usize,
+        (partition, first): RecordPosition,
+        values: &[u64],
+    ) {
         for (offset, value) in (first..).zip(values) {
-            hold(
+            assert_ok(
                 self.records
                     .acknowledged(client, (partition, offset), *value),
             );
@@ -37,17 +42,17 @@ impl Oracle {
     }
 
     /// Records a read by a consumer at position `next`.
-    pub fn read(&mut self, next: i64, spot: Spot, value: u64) {
-        hold(self.records.read(next, spot, value));
+    pub fn read(&mut self, next: i64, spot: RecordPosition, value: u64) {
+        assert_ok(self.records.read(next, spot, value));
         // All tombstones of a key have the same value, so they are not checked for duplicates.
         if key_of(value) != value {
-            hold(self.records.once(spot, value));
+            assert_ok(self.records.check_unique(spot, value));
         }
     }
 
     /// Checks the last offset read for each key after a full scan. A deleted key may be absent.
-    pub fn is_latest(&self, partition: i32, read: &BTreeMap<(i32, u64), i64>) {
-        let values = self.records.of(partition);
+    pub fn check_latest_values(&self, partition: i32, read: &BTreeMap<(i32, u64), i64>) {
+        let values = self.records.observed(partition);
         let known: BTreeMap<_, _> = values
             .map(|(offset, value)| (key_of(value), (offset, value)))
             .collect();
@@ -62,7 +67,7 @@ impl Oracle {
     }
 
     /// Checks that a full scan, which ended at this offset, covered all acknowledged records.
-    pub fn is_all(&self, partition: i32, end: i64) {
-        hold(self.records.ends_at((partition, end)));
+    pub fn check_log_end(&self, partition: i32, end: i64) {
+        assert_ok(self.records.check_end((partition, end)));
     }
 }

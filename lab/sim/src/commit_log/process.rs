@@ -12,17 +12,17 @@ use super::swarm::Swarm;
 use crate::queue::Time;
 
 /// The simulation's start time, in milliseconds since the Unix epoch.
-const BEGINNING: Millis = 1_700_000_000_000;
+const START_TIME: Millis = 1_700_000_000_000;
 /// The largest clock error.
 const HOUR: Millis = 3_600_000;
 
 /// A simulated machine.
-pub struct Place {
+pub struct Node {
     pub disk: MemFs,
     /// Its boot id, raised by each power loss.
-    pub machine: u128,
+    pub boot_id: u128,
     /// The process generation, raised by each start.
-    pub life: u64,
+    pub generation: u64,
     pub paused_until: Time,
     /// The disk stalls until this time.
     pub slow_until: Time,
@@ -36,7 +36,7 @@ pub struct Process {
     /// The connection of each simulated client.
     pub clients: BTreeMap<usize, ClientId>,
     /// Whether a flush round is in flight.
-    pub flushes: bool,
+    pub is_flushing: bool,
     /// When it runs next.
     pub wake_at: Option<Time>,
     pub clock: Clock,
@@ -52,12 +52,12 @@ impl Clock {
     }
 }
 
-impl Place {
+impl Node {
     pub fn new() -> Self {
         Self {
             disk: MemFs::default(),
-            machine: 1,
-            life: 0,
+            boot_id: 1,
+            generation: 0,
             paused_until: 0,
             slow_until: 0,
             process: None,
@@ -66,7 +66,7 @@ impl Place {
 
     /// Starts a process on the disk.
     pub fn start(&mut self, at: usize, seed: u64, swarm: &Swarm, now: Time) {
-        self.life += 1;
+        self.generation += 1;
         let settings = Settings {
             cluster: "c".into(),
             broker: at as i32,
@@ -74,39 +74,39 @@ impl Place {
             port: at as u16,
             zone: String::new(),
             brokers: swarm.brokers as i32,
-            beat_every: (swarm.silence / 1000 / 6) as Millis,
-            lag: 300,
+            heartbeat_interval: (swarm.session_timeout / 1000 / 6) as Millis,
+            max_replica_lag: 300,
             partitions: swarm.partitions,
             auto_create_topics: true,
             max_request_bytes: 4 << 20,
             max_partitions: 100,
             max_fetch_bytes: 2000,
-            first_rebalance_delay: 0,
-            scrub_every: 200,
+            initial_rebalance_delay: 0,
+            scrub_interval: 200,
             topic: TopicSettings {
                 segment_bytes: swarm.segment_bytes,
-                least_in_sync: swarm.least_in_sync,
+                min_isr: swarm.min_isr,
                 compacts: swarm.compacts,
                 delete_retention: 200,
                 is_unflushed: swarm.is_unflushed,
                 ..TopicSettings::default()
             },
-            machine: self.machine,
+            boot_id: self.boot_id,
             seed,
         };
         let votes = at < swarm.voters();
-        let silence = Duration::from_micros(swarm.silence);
+        let session_timeout = Duration::from_micros(swarm.session_timeout);
         let controller =
-            votes.then(|| Controller::new(at as i32, silence, Duration::from_micros(now)));
+            votes.then(|| Controller::new(at as i32, session_timeout, Duration::from_micros(now)));
         let error = fastrand::Rng::with_seed(seed).i64(-HOUR..=HOUR);
-        let clock = Clock(BEGINNING + if swarm.wrong_clocks { error } else { 0 });
+        let clock = Clock(START_TIME + if swarm.clock_skew { error } else { 0 });
         let opened = Broker::open(Arc::new(self.disk.clone()), settings, clock.at(now));
         let broker = opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}"));
         self.process = Some(Process {
             broker,
             controller,
             clients: BTreeMap::new(),
-            flushes: false,
+            is_flushing: false,
             wake_at: None,
             clock,
         });

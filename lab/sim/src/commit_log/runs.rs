@@ -7,7 +7,7 @@ use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
 /// The counters that a long run must reach.
-const DEMANDED: [&str; 35] = [
+const REQUIRED_COUNTERS: [&str; 35] = [
     "batches acknowledged",
     "batches refused",
     "records read",
@@ -55,7 +55,7 @@ impl Simulation for Logs {
     }
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
-        counters.without(DEMANDED.into_iter())
+        counters.without(REQUIRED_COUNTERS.into_iter())
     }
 
     fn bugs() -> Vec<Bug> {

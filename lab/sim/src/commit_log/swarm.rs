@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use crate::network::Odds;
+use crate::network::FaultRates;
 use crate::queue::{Time, ms};
 
 /// The faults and sizes of one simulation.
@@ -13,23 +13,23 @@ pub struct Swarm {
     /// How many partitions a topic has.
     pub partitions: i32,
     /// `min.insync.replicas`.
-    pub least_in_sync: i32,
+    pub min_isr: i32,
     /// The size of a segment.
     pub segment_bytes: u64,
     /// The broker session timeout.
-    pub silence: Time,
+    pub session_timeout: Time,
     /// The number of producers.
     pub producers: usize,
     /// The number of consumers.
-    pub readers: usize,
+    pub consumers: usize,
     /// How long faults last.
-    pub faults_for: Time,
+    pub fault_duration: Time,
     /// The mean time between two faults.
-    pub fault_every: Time,
+    pub fault_interval: Time,
     /// The mean time that a client waits between two requests.
-    pub think: Time,
+    pub think_time: Time,
     /// The rates of lost, duplicated and delayed messages between brokers.
-    pub network: Odds,
+    pub network: FaultRates,
     /// Links between brokers are cut.
     pub partitioned: bool,
     /// Links are also cut in one direction only.
@@ -45,23 +45,23 @@ pub struct Swarm {
     /// Disks stall.
     pub slow_disks: bool,
     /// The raft leader changes spontaneously.
-    pub leaders: bool,
+    pub leader_changes: bool,
     /// Proposals have unknown outcomes: they are applied late or never.
-    pub doubts: bool,
+    pub unknown_outcomes: bool,
     /// A broker restarts with an empty disk while all others are healthy.
     pub new_disks: bool,
     /// A power loss also damages a synced log tail.
-    pub damaged_ends: bool,
+    pub damaged_tails: bool,
     /// The same on the only leader candidate. The file is repaired later.
-    pub damaged_alone: bool,
+    pub damaged_sole_replica: bool,
     /// The topic is compacted.
     pub compacts: bool,
     /// Leaders crash while an ISR expansion is in flight.
-    pub last_words: bool,
+    pub delayed_isr_expansions: bool,
     /// The topic acknowledges without fsync. Only one machine ever loses power then, so no acknowledged record is lost.
     pub is_unflushed: bool,
     /// Each process starts with a clock that is off by up to an hour.
-    pub wrong_clocks: bool,
+    pub clock_skew: bool,
 }
 
 impl Swarm {
@@ -79,36 +79,36 @@ impl Swarm {
         let brokers = [1, 2, 3, 3, 3, 4, 5][rng.usize(..7)];
         let new_disks = brokers > 2 && rng.u8(..4) == 0;
         let mut some = || rng.bool();
-        let (kills, crashes, leaders) = (some(), some(), some());
+        let (kills, crashes, leader_changes) = (some(), some(), some());
         // While a disk is replaced, no other broker may be fenced or removed from an ISR by a delayed request.
         let mut more = || !new_disks && some();
         let (partitioned, one_way, pauses) = (more(), more(), more());
-        let (slow_disks, doubts, outages) = (more(), more(), more() && more());
-        let mut odds = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
-        let network = Odds {
-            lose: if new_disks { 0 } else { odds(10) },
-            repeat: odds(60),
+        let (slow_disks, unknown_outcomes, outages) = (more(), more(), more() && more());
+        let mut odds = |max: u64| if rng.bool() { rng.u64(1..=max) } else { 0 };
+        let network = FaultRates {
+            loss: if new_disks { 0 } else { odds(10) },
+            duplicate: odds(60),
             delay: if new_disks { 0 } else { odds(30) },
         };
         // Drawn from a clone of the generator, so that the other draws of each seed are unchanged.
         let aside = rng.clone().u8(..12);
-        let damaged_ends = brokers > 2 && !new_disks && aside < 4;
+        let damaged_tails = brokers > 2 && !new_disks && aside < 4;
         let compacts = aside.is_multiple_of(4);
-        let last_words = brokers > 2 && !new_disks && (5..8).contains(&aside);
-        let waits = new_disks || damaged_ends;
-        let (partitions, least_in_sync) = (rng.i32(1..=3), rng.i32(1..=2));
-        let is_unflushed = brokers > 2 && !new_disks && least_in_sync == 2 && aside >= 10;
+        let delayed_isr_expansions = brokers > 2 && !new_disks && (5..8).contains(&aside);
+        let waits = new_disks || damaged_tails;
+        let (partitions, min_isr) = (rng.i32(1..=3), rng.i32(1..=2));
+        let is_unflushed = brokers > 2 && !new_disks && min_isr == 2 && aside >= 10;
         Swarm {
             brokers,
             partitions,
-            least_in_sync,
+            min_isr,
             segment_bytes: rng.u64(200..3000),
-            silence: ms(400),
+            session_timeout: ms(400),
             producers: rng.usize(1..=3),
-            readers: rng.usize(1..=2),
-            faults_for: ms(rng.u64(1500..5000)) * if waits { 2 } else { 1 },
-            fault_every: ms(rng.u64(60..600)) * if waits { 3 } else { 1 },
-            think: ms(rng.u64(1..12)),
+            consumers: rng.usize(1..=2),
+            fault_duration: ms(rng.u64(1500..5000)) * if waits { 2 } else { 1 },
+            fault_interval: ms(rng.u64(60..600)) * if waits { 3 } else { 1 },
+            think_time: ms(rng.u64(1..12)),
             network,
             partitioned,
             one_way,
@@ -117,15 +117,15 @@ impl Swarm {
             outages: outages && !is_unflushed,
             pauses,
             slow_disks,
-            leaders,
-            doubts,
+            leader_changes,
+            unknown_outcomes,
             new_disks,
-            damaged_ends,
-            damaged_alone: !new_disks && (8..10).contains(&aside),
+            damaged_tails,
+            damaged_sole_replica: !new_disks && (8..10).contains(&aside),
             compacts,
-            last_words,
+            delayed_isr_expansions,
             is_unflushed,
-            wrong_clocks: rng.clone().bool(),
+            clock_skew: rng.clone().bool(),
         }
     }
 }

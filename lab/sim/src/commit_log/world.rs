@@ -3,17 +3,17 @@
 use bytes::Bytes;
 use fastrand::Rng;
 use quorate_commit_log_core::cluster::control::{Effect, Input};
-use quorate_commit_log_core::cluster::{Envelope, Message, Step};
+use quorate_commit_log_core::cluster::{Envelope, Message, ReplicaAction};
 use quorate_commit_log_core::{Broker, Flushes, Millis};
 
 use super::client::Client;
 use super::group::Group;
 use super::nemesis::Damaged;
 use super::oracle::Oracle;
-use super::process::Place;
+use super::process::Node;
 use super::swarm::Swarm;
 use crate::counters::Counters;
-use crate::network::{Network, Odd};
+use crate::network::{MessageFault, Network};
 use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
 use crate::trace::{Trace, fingerprint};
@@ -26,7 +26,7 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
         let Some(event) = world.queue.next() else {
             panic!("liveness: the event queue is empty")
         };
-        world.take(event);
+        world.handle(event);
     }
     Outcome {
         counters: world.counters,
@@ -38,25 +38,29 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
 /// A simulation event. One with a process generation is dropped if that process has exited.
 pub(super) enum Event {
     /// A process runs its timers.
-    Wake { at: usize, life: u64 },
+    Wake { at: usize, generation: u64 },
     /// An inter-broker message arrives.
     Deliver { at: usize, envelope: Envelope },
     /// A controller gets an input from the metadata group.
-    Control { at: usize, life: u64, input: Input },
+    Control {
+        at: usize,
+        generation: u64,
+        input: Input,
+    },
     /// An event in the metadata group.
     Group(super::group::Event),
     /// A flush round starts.
-    Flush { at: usize, life: u64 },
+    Flush { at: usize, generation: u64 },
     /// A flush round completes.
     Flushed {
         at: usize,
-        life: u64,
+        generation: u64,
         flushes: Flushes,
     },
     /// A process starts.
     Start { at: usize },
     /// A process is killed and later restarted.
-    End { at: usize, life: u64 },
+    Kill { at: usize, generation: u64 },
     /// A client sends its next request.
     Client { client: usize },
     /// A request arrives at a broker.
@@ -67,20 +71,20 @@ pub(super) enum Event {
         frame: Bytes,
     },
     /// A response arrives at a client.
-    Answer {
+    Response {
         client: usize,
         frame: Bytes,
         /// Whether the sender led the group's offsets partition according to the committed metadata.
         is_leader: bool,
     },
     /// A client's request times out.
-    GiveUp { client: usize, number: u64 },
+    Timeout { client: usize, number: u64 },
     /// The next fault is injected.
     Fault,
     /// A corrupted file is repaired.
     Restore(Damaged),
     /// Network partitions heal.
-    Mend,
+    Heal,
     /// Faults end.
     EndOfFaults,
     /// Liveness is checked.
@@ -105,7 +109,7 @@ pub(super) struct World {
     pub swarm: Swarm,
     pub queue: Queue<Event>,
     pub network: Network,
-    pub places: Vec<Place>,
+    pub nodes: Vec<Node>,
     pub group: Group,
     pub clients: Vec<Client>,
     pub oracle: Oracle,
@@ -114,7 +118,7 @@ pub(super) struct World {
     /// No new fault is injected before this time.
     pub repaired_at: Time,
     /// When a process last crashed.
-    pub calm_since: Time,
+    pub last_crash_at: Time,
     pub counters: Counters,
     pub trace: Trace,
     pub phase: Phase,
@@ -129,13 +133,13 @@ impl World {
         let clients = Client::all(&swarm);
         World {
             network: Network::new(swarm.brokers, swarm.network, true),
-            places: (0..swarm.brokers).map(|_| Place::new()).collect(),
+            nodes: (0..swarm.brokers).map(|_| Node::new()).collect(),
             clients,
             group: Group::default(),
             oracle: Oracle::new(swarm.compacts),
             replaced: None,
             repaired_at: 0,
-            calm_since: 0,
+            last_crash_at: 0,
             counters: Counters::default(),
             trace: Trace::new(print),
             phase: Phase::Faults,
@@ -150,7 +154,7 @@ impl World {
         let swarm = format!("{:?}", self.swarm);
         self.trace
             .event(0, &[fingerprint(swarm.as_bytes())], || swarm);
-        for at in 0..self.places.len() {
+        for at in 0..self.nodes.len() {
             // Non-voters may start after topics exist.
             let is_late = at >= self.swarm.voters() && self.rng.bool();
             let delay = ms(self.rng.u64(..if is_late { 1500 } else { 20 }));
@@ -162,7 +166,7 @@ impl World {
         }
         // The first leaders are elected without faults, so that there is data to lose.
         self.queue.at(ms(700), Event::Fault);
-        let end = ms(700) + self.swarm.faults_for;
+        let end = ms(700) + self.swarm.fault_duration;
         self.queue.at(end, Event::EndOfFaults);
     }
 
@@ -170,43 +174,51 @@ impl World {
         self.queue.now()
     }
 
-    fn take(&mut self, event: Event) {
+    fn handle(&mut self, event: Event) {
         if let Some(until) = self.paused(&event) {
             return self.queue.at(until, event);
         }
         match event {
-            Event::Wake { at, life } => self.wake(at, life),
+            Event::Wake { at, generation } => self.wake(at, generation),
             Event::Deliver { at, envelope } => self.deliver(at, envelope),
-            Event::Control { at, life, input } => {
-                if self.lives(at, life) {
+            Event::Control {
+                at,
+                generation,
+                input,
+            } => {
+                if self.is_running(at, generation) {
                     self.control(at, input);
                 }
             }
-            Event::Group(event) => self.group_acts(event),
-            Event::Flush { at, life } => self.flush(at, life),
-            Event::Flushed { at, life, flushes } => self.flushed(at, life, flushes),
+            Event::Group(event) => self.step_group(event),
+            Event::Flush { at, generation } => self.flush(at, generation),
+            Event::Flushed {
+                at,
+                generation,
+                flushes,
+            } => self.flushed(at, generation, flushes),
             Event::Start { at } => self.start(at),
-            Event::End { at, life } => {
-                if self.lives(at, life) {
-                    self.end(at);
+            Event::Kill { at, generation } => {
+                if self.is_running(at, generation) {
+                    self.kill_and_restart(at);
                 }
             }
-            Event::Client { client } => self.client_acts(client),
+            Event::Client { client } => self.step_client(client),
             Event::Request {
                 client,
                 number,
                 at,
                 frame,
             } => self.request(client, number, at, frame),
-            Event::Answer {
+            Event::Response {
                 client,
                 frame,
                 is_leader,
-            } => self.client_hears(client, frame, is_leader),
-            Event::GiveUp { client, number } => self.client_gives_up(client, number),
+            } => self.handle_response(client, frame, is_leader),
+            Event::Timeout { client, number } => self.client_timeout(client, number),
             Event::Fault => self.fault(),
             Event::Restore(damaged) => self.restore(&damaged),
-            Event::Mend => self.network.mend(),
+            Event::Heal => self.network.restore_links(),
             Event::EndOfFaults => self.end_faults(),
             Event::Check => self.check(),
         }
@@ -223,54 +235,54 @@ impl World {
         else {
             return None;
         };
-        let until = self.places[*at].paused_until;
+        let until = self.nodes[*at].paused_until;
         (until > self.now()).then_some(until)
     }
 
-    pub fn lives(&self, at: usize, life: u64) -> bool {
-        self.places[at].life == life && self.places[at].process.is_some()
+    pub fn is_running(&self, at: usize, generation: u64) -> bool {
+        self.nodes[at].generation == generation && self.nodes[at].process.is_some()
     }
 
     fn start(&mut self, at: usize) {
-        if self.places[at].process.is_some() {
+        if self.nodes[at].process.is_some() {
             return;
         }
         let (now, seed) = (self.now(), self.rng.u64(..));
-        self.places[at].start(at, seed, &self.swarm, now);
+        self.nodes[at].start(at, seed, &self.swarm, now);
         self.trace
             .event(now, &[1, at as u64], || format!("{at} starts"));
-        self.poke(at, now);
+        self.schedule_wake(at, now);
     }
 
     /// Kills a process.
     pub fn kill(&mut self, at: usize) {
         let now = self.now();
-        self.places[at].paused_until = 0;
-        if self.places[at].process.take().is_some() {
+        self.nodes[at].paused_until = 0;
+        if self.nodes[at].process.take().is_some() {
             self.trace
                 .event(now, &[2, at as u64], || format!("{at} dies"));
         }
     }
 
     /// Schedules a wake-up, unless an earlier one is pending.
-    pub fn poke(&mut self, at: usize, time: Time) {
-        let place = &mut self.places[at];
-        let Some(process) = &mut place.process else {
+    pub fn schedule_wake(&mut self, at: usize, time: Time) {
+        let node = &mut self.nodes[at];
+        let Some(process) = &mut node.process else {
             return;
         };
         if process.wake_at.is_none_or(|wake| time < wake) {
             process.wake_at = Some(time);
-            let life = place.life;
-            self.queue.at(time, Event::Wake { at, life });
+            let generation = node.generation;
+            self.queue.at(time, Event::Wake { at, generation });
         }
     }
 
-    fn wake(&mut self, at: usize, life: u64) {
+    fn wake(&mut self, at: usize, generation: u64) {
         let now = self.now();
-        if !self.lives(at, life) {
+        if !self.is_running(at, generation) {
             return;
         }
-        let Some(process) = &mut self.places[at].process else {
+        let Some(process) = &mut self.nodes[at].process else {
             return;
         };
         if process.wake_at.is_none_or(|wake| wake > now) {
@@ -287,89 +299,98 @@ impl World {
         let rest = (next - process.clock.at(now)).max(1) as u64;
         let controller = process.controller.as_ref();
         let controller = controller.map(|controller| controller.deadline().as_micros() as Time);
-        self.release(at);
+        self.drain_output(at);
         if controller.is_some_and(|due| due <= now) {
             self.control(at, Input::Tick);
         }
         let next = now + ms(rest);
-        self.poke(
+        self.schedule_wake(
             at,
             controller.map_or(next, |due| next.min(due.max(now + 500))),
         );
     }
 
     /// Sends a broker's pending messages and responses, and schedules its flush.
-    pub fn release(&mut self, at: usize) {
+    pub fn drain_output(&mut self, at: usize) {
         let now = self.now();
-        let life = self.places[at].life;
-        let Some(process) = &mut self.places[at].process else {
+        let generation = self.nodes[at].generation;
+        let Some(process) = &mut self.nodes[at].process else {
             return;
         };
-        let (messages, answers) = (process.broker.messages(), process.broker.answers());
-        let begins = process.broker.is_dirty() && !process.flushes;
-        process.flushes |= begins;
+        let (messages, responses) = (
+            process.broker.take_messages(),
+            process.broker.take_responses(),
+        );
+        let begins = process.broker.is_dirty() && !process.is_flushing;
+        process.is_flushing |= begins;
         let due = process.broker.deadline();
         let rest = due.map(|due| (due - process.clock.at(now)).max(0) as u64);
-        let answers = answers.into_iter().filter_map(|(id, frame)| {
+        let responses = responses.into_iter().filter_map(|(id, frame)| {
             let mut clients = process.clients.iter();
             let (client, _) = clients.find(|(_, known)| **known == id)?;
             Some((*client, Bytes::from(frame.concat()).slice(4..)))
         });
-        let answers: Vec<_> = answers.collect();
+        let responses: Vec<_> = responses.collect();
         let is_leader = self.leads_group(at);
-        for (client, frame) in answers {
+        for (client, frame) in responses {
             let delay = self.rng.u64(100..1000);
-            let answer = Event::Answer {
+            let response = Event::Response {
                 client,
                 frame,
                 is_leader,
             };
-            self.queue.after(delay, answer);
+            self.queue.after(delay, response);
         }
         for (to, envelope) in messages {
             self.send(at, to as usize, envelope);
         }
         if begins {
             let delay = self.rng.u64(20..400);
-            self.queue.after(delay, Event::Flush { at, life });
+            self.queue.after(delay, Event::Flush { at, generation });
         }
         if let Some(rest) = rest {
-            self.poke(at, now + ms(rest));
+            self.schedule_wake(at, now + ms(rest));
         }
     }
 
-    fn flush(&mut self, at: usize, life: u64) {
+    fn flush(&mut self, at: usize, generation: u64) {
         let now = self.now();
-        if !self.lives(at, life) {
+        if !self.is_running(at, generation) {
             return;
         }
-        let Some(process) = &mut self.places[at].process else {
+        let Some(process) = &mut self.nodes[at].process else {
             return;
         };
         let flushes = process.broker.begin_flush(process.clock.at(now));
-        let stands_still = self.places[at].slow_until.saturating_sub(now);
+        let stands_still = self.nodes[at].slow_until.saturating_sub(now);
         let delay = stands_still + self.rng.u64(100..1500);
-        self.queue
-            .after(delay, Event::Flushed { at, life, flushes });
-        self.release(at);
+        self.queue.after(
+            delay,
+            Event::Flushed {
+                at,
+                generation,
+                flushes,
+            },
+        );
+        self.drain_output(at);
     }
 
-    fn flushed(&mut self, at: usize, life: u64, flushes: Flushes) {
+    fn flushed(&mut self, at: usize, generation: u64, flushes: Flushes) {
         let now = self.now();
-        if !self.lives(at, life) {
+        if !self.is_running(at, generation) {
             return;
         }
-        let Some(process) = &mut self.places[at].process else {
+        let Some(process) = &mut self.nodes[at].process else {
             return;
         };
-        process.flushes = false;
+        process.is_flushing = false;
         for (id, mut flush) in flushes {
-            let became = flush.run();
+            let result = flush.run();
             process
                 .broker
-                .end_flush(id, flush, became, process.clock.at(now));
+                .end_flush(id, flush, result, process.clock.at(now));
         }
-        self.release(at);
+        self.drain_output(at);
     }
 
     fn send(&mut self, at: usize, to: usize, mut envelope: Envelope) {
@@ -379,16 +400,16 @@ impl World {
             assert!(read.as_ref() == Ok(&envelope), "codec: {envelope:?}");
             envelope = read.unwrap_or(envelope);
         }
-        if let Message::Feed(feed) = &envelope.message {
-            for piece in &feed.pieces {
-                self.counters.add(match piece.step {
-                    Step::Append(_) => "replica appends sent",
-                    Step::Cut(_) => "follower truncations",
-                    Step::BeginAnew(_) => "full follower truncations",
+        if let Message::ReplicaFetchResponse(feed) = &envelope.message {
+            for piece in &feed.partitions {
+                self.counters.add(match piece.action {
+                    ReplicaAction::Append(_) => "replica appends sent",
+                    ReplicaAction::Truncate(_) => "follower truncations",
+                    ReplicaAction::TruncateFully(_) => "full follower truncations",
                 });
             }
         }
-        if self.is_last_word(at, to, &envelope) {
+        if self.delay_isr_expansion(at, to, &envelope) {
             return;
         }
         let (network, counters) = (&mut self.network, &mut self.counters);
@@ -396,9 +417,9 @@ impl World {
             true => vec![now + 1],
             false => network.arrivals(at, to, now, &mut self.rng, |odd| {
                 counters.add(match odd {
-                    Odd::Lost => "messages lost",
-                    Odd::Twice => "messages delivered twice",
-                    Odd::Late => "messages delivered after newer ones",
+                    MessageFault::Lost => "messages lost",
+                    MessageFault::Duplicated => "messages delivered twice",
+                    MessageFault::Reordered => "messages delivered after newer ones",
                 });
             }),
         };
@@ -410,7 +431,7 @@ impl World {
 
     fn deliver(&mut self, at: usize, envelope: Envelope) {
         let now = self.now();
-        let Some(process) = &mut self.places[at].process else {
+        let Some(process) = &mut self.nodes[at].process else {
             return;
         };
         let told = [5, at as u64, envelope.from as u64, envelope.number as u64];
@@ -418,16 +439,18 @@ impl World {
             format!("{at} <- {}: {}", envelope.from, brief(&envelope.message))
         });
         if envelope.message.is_for_controller() {
-            return self.control(at, Input::Heard(envelope));
+            return self.control(at, Input::Message(envelope));
         }
-        process.broker.hear(envelope, process.clock.at(now));
-        self.release(at);
+        process
+            .broker
+            .handle_message(envelope, process.clock.at(now));
+        self.drain_output(at);
     }
 
     /// Passes an input to a controller and executes the effects.
     pub fn control(&mut self, at: usize, input: Input) {
         let now = self.now();
-        let Some(process) = &mut self.places[at].process else {
+        let Some(process) = &mut self.nodes[at].process else {
             return;
         };
         let Some(controller) = &mut process.controller else {
@@ -438,7 +461,7 @@ impl World {
         let mut proposals = Vec::new();
         for effect in effects {
             match effect {
-                Effect::Send { to, message } => process.broker.tell(to, message),
+                Effect::Send { to, message } => process.broker.send_message(to, message),
                 Effect::Propose {
                     ticket, commands, ..
                 } => proposals.push((ticket, commands)),
@@ -447,14 +470,15 @@ impl World {
         for (ticket, commands) in proposals {
             self.propose(at, ticket, commands);
         }
-        self.release(at);
+        self.drain_output(at);
     }
 
     /// Whether a broker leads the group's offsets partition.
     fn leads_group(&self, at: usize) -> bool {
         let topic = self.group.state.topics.get("__consumer_offsets");
-        let keepers = topic.and_then(|topic| topic.partitions.get(super::client::HOME));
-        keepers.is_some_and(|keepers| keepers.leader == at as i32)
+        let partition_state =
+            topic.and_then(|topic| topic.partitions.get(super::client::OFFSETS_PARTITION));
+        partition_state.is_some_and(|partition_state| partition_state.leader == at as i32)
     }
 }
 
@@ -465,8 +489,8 @@ fn clean(broker: &mut Broker, now: Millis) -> bool {
     };
     let mut next = Some(clean);
     while let Some(mut clean) = next {
-        let became = clean.run();
-        next = broker.end_clean(id, clean, became, now);
+        let result = clean.run();
+        next = broker.end_clean(id, clean, result, now);
     }
     true
 }
@@ -483,7 +507,7 @@ fn scrub(broker: &mut Broker, now: Millis) -> bool {
 /// A short description for the trace.
 fn brief(message: &Message) -> String {
     match message {
-        Message::State(state) => format!("state {}", state.version),
+        Message::Metadata(state) => format!("state {}", state.version),
         message => {
             let words = format!("{message:?}");
             words.chars().take(400).collect()

@@ -13,7 +13,7 @@ use quorate_plan::testing::sound_member;
 use quorate_wire::{GroupStatus, MemberState, MemberStatus, Part, RestartBlocker, Role};
 
 use super::api::Api;
-use crate::rollout::{Answered, ERRS};
+use crate::rollout::{FAULTY_SUFFIX, RequestStats};
 
 /// So long a member and its peers do not notice that they have lost each other.
 pub(super) const ELECTION_TIMEOUT: i64 = 1000;
@@ -42,7 +42,7 @@ pub(super) struct Process {
     ends: Option<i64>,
     pub running: bool,
     version: String,
-    answered: Answered,
+    answered: RequestStats,
 }
 
 /// What is wrong with a pod for a while, each until some millisecond.
@@ -159,7 +159,7 @@ impl Nodes {
                     ends: None,
                     running: false,
                     version: version(pod),
-                    answered: Answered::default(),
+                    answered: RequestStats::default(),
                 };
                 self.processes.insert(name.clone(), process);
             }
@@ -244,7 +244,7 @@ impl Nodes {
             return false;
         };
         process.running = false;
-        process.answered = Answered::default();
+        process.answered = RequestStats::default();
         process.starts = now + rng.i64(200..5000);
         if let Some(ailments) = self.ailments.get_mut(pod) {
             // One that is cut off has heard of nobody when it is back.
@@ -268,7 +268,7 @@ impl Nodes {
     fn answer(&mut self, group: &Group) {
         let leader = group.leader.and_then(|id| self.pod_of(id));
         let leader = leader.and_then(|pod| self.processes.get(pod));
-        let led_badly = leader.is_some_and(|process| process.version.ends_with(ERRS));
+        let led_badly = leader.is_some_and(|process| process.version.ends_with(FAULTY_SUFFIX));
         for process in self
             .processes
             .values_mut()
@@ -276,14 +276,14 @@ impl Nodes {
         {
             let disk = self.disks.get(&process.claim_uid);
             if disk.is_some_and(|disk| is_ready(disk, group)) {
-                let errs = led_badly || process.version.ends_with(ERRS);
-                process.answered.more(errs);
+                let errs = led_badly || process.version.ends_with(FAULTY_SUFFIX);
+                process.answered.add_traffic(errs);
             }
         }
     }
 
     /// What a member that runs has answered, if the operator reaches it.
-    pub fn answered(&self, pod: &str, now: i64) -> Option<Answered> {
+    pub fn answered(&self, pod: &str, now: i64) -> Option<RequestStats> {
         let process = self.processes.get(pod).filter(|process| process.running)?;
         let ailments = self.ailments.get(pod);
         let is_silent = ailments.is_some_and(|ailments| ailments.silent > now);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::nodes::{BROKEN, timestamp};
 use super::world::World;
 use super::{COUNT, NAME};
-use crate::rollout::{ERRS, Policy, answer, is_bad};
+use crate::rollout::{FAULTY_SUFFIX, Policy, is_bad, user_response};
 
 /// What is asked for, and the next change of mind.
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ impl User {
             },
         });
         spec[COUNT.as_str()] = json!(self.members);
-        self.policy.say(&mut spec);
+        self.policy.write_to(&mut spec);
         spec
     }
 
@@ -129,7 +129,7 @@ impl World {
     /// Answers what an upgrade asks, if it does.
     fn answers(&mut self) -> bool {
         let status = self.api.resource.as_ref().map(|it| &it["status"]);
-        let said = status.and_then(|status| answer(status, &self.user.version));
+        let said = status.and_then(|status| user_response(status, &self.user.version));
         let Some((what, text)) = said else {
             return false;
         };
@@ -187,7 +187,7 @@ impl World {
                 self.edit("pause");
             }
             19 if self.ran() && self.user.policy.analyses() => {
-                self.user.version = self.release() + ERRS;
+                self.user.version = self.release() + FAULTY_SUFFIX;
                 self.user.trusts = true;
                 self.counters.add("edit: version that answers with errors");
                 self.edit("a version that answers with errors");

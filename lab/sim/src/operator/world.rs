@@ -213,7 +213,7 @@ impl World {
 
     /// One round of the StatefulSet's controller.
     pub fn control(&mut self) {
-        self.controller.looks();
+        self.controller.mark_reconciled();
         let mut granted = BTreeSet::new();
         self.judge_now(|judge, scene| {
             granted = judge.granted(scene);

@@ -7,7 +7,7 @@ use quorate_plan::{AnalysisRun, Argo, analysis_run};
 use serde_json::{Value, json};
 
 use super::world::World;
-use crate::rollout::{ANALYSE_SECONDS, Answered};
+use crate::rollout::{ANALYSE_SECONDS, RequestStats};
 
 /// AnalysisRuns by name.
 pub(super) type Runs = BTreeMap<String, Run>;
@@ -18,23 +18,23 @@ pub(super) struct Run {
     /// The revisions in its query.
     revisions: Vec<String>,
     /// When the operator's cache sees the run. It measures until `measures_until`, and reports its result at `ends`.
-    seen: i64,
-    until: i64,
+    visible_at: i64,
+    measures_until: i64,
     ends: i64,
-    is_blind: bool,
-    answered: Answered,
+    fails_to_measure: bool,
+    counts: RequestStats,
 }
 
 impl Run {
     fn at(&self, now: i64) -> Option<AnalysisRun> {
-        let phase = match self.answered {
-            _ if now < self.seen => return None,
+        let phase = match self.counts {
+            _ if now < self.visible_at => return None,
             _ if now < self.ends => "Running",
-            _ if self.is_blind => "Error",
-            Answered {
+            _ if self.fails_to_measure => "Error",
+            RequestStats {
                 requests: ..200, ..
             } => "Inconclusive",
-            Answered { errors: 0, .. } => "Successful",
+            RequestStats { errors: 0, .. } => "Successful",
             _ => "Failed",
         };
         let mut object = self.object.clone();
@@ -52,41 +52,41 @@ impl World {
     }
 
     /// Creates a run, unless one with its name exists.
-    pub(super) fn make_run(&mut self, run: &AnalysisRun) {
+    pub(super) fn create_run(&mut self, run: &AnalysisRun) {
         let object = json!(run);
         let metrics = object["spec"]["metrics"].as_array();
         let query = metrics.and_then(|all| all.last()?["provider"]["prometheus"]["query"].as_str());
-        let asked = query.and_then(|query| query.split_once("revision=~\"")?.1.split('"').next());
-        let revisions = asked.into_iter().flat_map(|asked| asked.split('|'));
-        let fate = self.faults_allowed().then(|| self.rng.u8(..4));
-        let latest = if fate == Some(0) { 90_000 } else { 2000 };
-        self.counters.add_if("late analysis", fate == Some(0));
+        let queried = query.and_then(|query| query.split_once("revision=~\"")?.1.split('"').next());
+        let revisions = queried.into_iter().flat_map(|queried| queried.split('|'));
+        let fault = self.faults_allowed().then(|| self.rng.u8(..4));
+        let latest = if fault == Some(0) { 90_000 } else { 2000 };
+        self.counters.add_if("late analysis", fault == Some(0));
         let until = self.now + ANALYSE_SECONDS * 1000;
-        let made = Run {
+        let new_run = Run {
             revisions: revisions.map(str::to_owned).collect(),
             object,
-            seen: self.now + self.rng.i64(0..1500),
-            until,
+            visible_at: self.now + self.rng.i64(0..1500),
+            measures_until: until,
             ends: until + self.rng.i64(0..latest),
-            is_blind: fate == Some(1),
-            answered: Answered::default(),
+            fails_to_measure: fault == Some(1),
+            counts: RequestStats::default(),
         };
         let name = run.metadata.name.clone().unwrap_or_default();
-        self.trace(|| format!("AnalysisRun {name} of {:?}", made.revisions));
+        self.trace(|| format!("AnalysisRun {name} of {:?}", new_run.revisions));
         if let Some(runs) = &mut self.runs {
-            runs.entry(name).or_insert(made);
+            runs.entry(name).or_insert(new_run);
         }
     }
 
     /// Adds the members' requests and errors to the running analyses, as Prometheus would.
     pub(super) fn scrape(&mut self) {
         let runs = self.runs.iter_mut().flat_map(Runs::values_mut);
-        for run in runs.filter(|run| self.now < run.until) {
+        for run in runs.filter(|run| self.now < run.measures_until) {
             for (name, pod) in &self.api.pods {
-                let mut asked = run.revisions.iter();
-                let is_asked = asked.any(|asked| revision_of(pod) == asked);
-                if is_asked && self.members.is_ready(name, self.now) {
-                    run.answered.more(self.members.errs(name));
+                let mut queried = run.revisions.iter();
+                let is_queried = queried.any(|queried| revision_of(pod) == queried);
+                if is_queried && self.members.is_ready(name, self.now) {
+                    run.counts.add_traffic(self.members.returns_errors(name));
                 }
             }
         }

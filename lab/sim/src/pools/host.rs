@@ -23,7 +23,7 @@ pub(super) enum Side {
 
 /// An injected failure of one operator write, which may also kill the operator.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Hit {
+pub(super) struct WriteFault {
     /// The write's number, from 1.
     pub write: u32,
     pub side: Side,
@@ -49,7 +49,7 @@ impl<'w> SimHost<'w> {
     }
 
     /// Randomly kills the operator between two effects.
-    fn may_die(&mut self) -> Result<(), Failure> {
+    fn maybe_kill(&mut self) -> Result<(), Failure> {
         self.killed |= self.world.faults_allowed() && self.world.rng.u32(..1000) < 4;
         if self.killed {
             self.world.count("operator killed between two effects");
@@ -59,20 +59,20 @@ impl<'w> SimHost<'w> {
     }
 
     /// Injects faults. It is called before and after each write.
-    fn moment(&mut self, side: Side) -> Result<(), Failure> {
+    fn fault_point(&mut self, side: Side) -> Result<(), Failure> {
         let world = &mut *self.world;
         world.writes += u32::from(side == Side::Before);
         world.last_write = world.now;
-        let hits = |hit: &Hit| hit.write == world.writes && hit.side == side;
-        if let Some(hit) = world.hit.take_if(|hit| hits(hit)) {
-            self.killed = hit.kills;
+        let is_due = |fault: &WriteFault| fault.write == world.writes && fault.side == side;
+        if let Some(fault) = world.write_fault.take_if(|fault| is_due(fault)) {
+            self.killed = fault.kills;
             return Err(Failure::Unavailable("the request timed out".into()));
         }
-        self.may_die()
+        self.maybe_kill()
     }
 
-    fn look(&mut self) -> Snapshot {
-        let answers = self.ask();
+    fn snapshot(&mut self) -> Snapshot {
+        let answers = self.poll_members();
         let world = &mut *self.world;
         let pods = &world.api.pods;
         let own = answers.iter().filter_map(|(name, answer)| {
@@ -83,11 +83,11 @@ impl<'w> SimHost<'w> {
         let idle = own.clone().filter(|(_, blockers)| blockers.is_empty());
         let idle: BTreeSet<_> = idle.map(|(name, _)| name.clone()).collect();
         let needed = own.filter(|(_, blockers)| blockers.iter().any(|one| one.is_needed));
-        world.judge.needed = needed.map(|(name, _)| name.clone()).collect();
+        world.checker.needed = needed.map(|(name, _)| name.clone()).collect();
         world
-            .judge
-            .look(&world.api, &world.members, idle, world.now);
-        world.judge.wanted = world.wanted();
+            .checker
+            .observe(&world.api, &world.members, idle, world.now);
+        world.checker.wanted = world.wanted();
         let version = |set: &StatefulSet| set.metadata.resource_version.clone().unwrap_or_default();
         let sets = world.api.sets.iter();
         self.sets = sets
@@ -100,7 +100,7 @@ impl<'w> SimHost<'w> {
             .to_owned();
         let (shown, world) = (self.metrics(&resource), &*self.world);
         // Failing requests burn the error budget. The user is paged and reverts, unless the operator rolls back.
-        let burns = world.members.err() && world.user.is_bad();
+        let burns = world.members.any_returns_errors() && world.user.is_bad();
         Snapshot {
             observed: Observed {
                 shown,
@@ -118,15 +118,15 @@ impl<'w> SimHost<'w> {
     }
 
     /// Each pod's status. Under faults it is often the stale status of an earlier pod with that name, with its old timestamp.
-    fn ask(&mut self) -> BTreeMap<String, Answer> {
+    fn poll_members(&mut self) -> BTreeMap<String, Answer> {
         let world = &mut *self.world;
-        let (faults, mut of_earlier) = (world.faults_allowed(), false);
+        let (faults, mut has_stale_status) = (world.faults_allowed(), false);
         for (name, pod) in &world.api.pods {
             let pod_uid = pod.metadata.uid.clone().unwrap_or_default();
             let old = world.answers.get(name).filter(|_| faults);
             let old = old.filter(|old| old.pod_uid != pod_uid && world.rng.bool());
             if let Some(old) = old {
-                of_earlier |= old.status.as_ref().is_ok_and(|status| status.ready);
+                has_stale_status |= old.status.as_ref().is_ok_and(|status| status.ready);
                 continue;
             }
             let answer = Answer {
@@ -138,7 +138,7 @@ impl<'w> SimHost<'w> {
         }
         world
             .counters
-            .add_if("ready answer of an earlier pod", of_earlier);
+            .add_if("ready answer of an earlier pod", has_stale_status);
         let answers = world.answers.iter();
         let answers = answers.filter(|(name, _)| world.api.pods.contains_key(*name));
         answers
@@ -157,22 +157,22 @@ impl<'w> SimHost<'w> {
         };
         let slo = desired.slo();
         let shown = world.api.pods.keys().filter_map(|pod| {
-            let answered = world.members.answered(pod, world.now)?;
-            Some((pod.clone(), slo.shown(answered.requests, answered.errors)))
+            let counts = world.members.request_counts(pod, world.now)?;
+            Some((pod.clone(), slo.shown(counts.requests, counts.errors)))
         });
         shown.collect()
     }
 
-    fn carry_out(&mut self, action: &Action) -> Result<(), Failure> {
+    fn execute(&mut self, action: &Action) -> Result<(), Failure> {
         let (world, conflict) = (&mut *self.world, || Failure::Conflict(action.name().into()));
         match action {
             Action::DeletePod { name, uid } => {
                 let pod = world.api.pods.get(name);
                 pod.filter(|pod| pod.metadata.uid.as_ref() == Some(uid))
                     .ok_or_else(conflict)?;
-                let judged = world.judge.may_restart(&world.members, name);
-                world.hold(judged);
-                world.take(name);
+                let checked = world.checker.check_restart(&world.members, name);
+                world.record(checked);
+                world.disrupt(name);
             }
             Action::MarkClaim {
                 name,
@@ -182,8 +182,8 @@ impl<'w> SimHost<'w> {
             } => {
                 let claim = world.api.claims.get_mut(name);
                 let claim = claim.filter(|claim| claim.metadata.uid.as_ref() == Some(uid));
-                let marks = &mut claim.ok_or_else(conflict)?.metadata.annotations;
-                marks.get_or_insert_default().extend(annotations.clone());
+                let existing = &mut claim.ok_or_else(conflict)?.metadata.annotations;
+                existing.get_or_insert_default().extend(annotations.clone());
             }
             Action::DeleteClaim { name, uid } => {
                 let claim = world.api.claims.get_mut(name);
@@ -197,18 +197,18 @@ impl<'w> SimHost<'w> {
                 request,
             } => {
                 let lost = || Failure::Unavailable("the request timed out".into());
-                let fate = if world.faults_allowed() {
+                let roll = if world.faults_allowed() {
                     world.rng.u8(..)
                 } else {
                     255
                 };
                 let process = world.members.processes.get(pod);
-                if fate < 12 || process.is_some_and(|process| process.silent > world.now) {
+                if roll < 12 || process.is_some_and(|process| process.silent_until > world.now) {
                     world.count("member request lost");
                     return Err(lost());
                 }
                 let answer = world.members.deliver(pod, pod_uid, request, world.now);
-                if fate < 24 {
+                if roll < 24 {
                     world.count("answer of a member lost");
                     return Err(lost());
                 }
@@ -216,7 +216,7 @@ impl<'w> SimHost<'w> {
             }
             // This simulation never expands volumes.
             Action::GrowClaim { .. } | Action::OwnPod { .. } | Action::OrphanSet { .. } => {
-                world.hold(Err(format!("{} was not to be expected", action.name())));
+                world.record(Err(format!("{} was not to be expected", action.name())));
             }
         }
         Ok(())
@@ -237,27 +237,27 @@ impl Host for SimHost<'_> {
     }
 
     async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, Failure> {
-        self.may_die()?;
-        Ok((!self.world.api.resource.is_null()).then(|| self.look()))
+        self.maybe_kill()?;
+        Ok((!self.world.api.resource.is_null()).then(|| self.snapshot()))
     }
 
     async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
         let changes = !self.world.api.is_applied(&object);
         if changes {
-            self.moment(Side::Before)?;
+            self.fault_point(Side::Before)?;
         }
         let world = &mut *self.world;
         if changes && world.api.is_deleting() {
             let (kind, name) = (object.kind(), object.name());
-            world.hold(Err(format!(
+            world.record(Err(format!(
                 "{kind} {name} is written while the resource is being deleted"
             )));
         }
         let applied = match object {
             Object::StatefulSet(set) => {
                 let name = set.metadata.name.clone().unwrap_or_default();
-                let judged = world.judge.apply(&world.api, &world.members, &set);
-                world.hold(judged);
+                let checked = world.checker.check_apply(&world.api, &world.members, &set);
+                world.record(checked);
                 let seen = self.sets.get(&name).map(String::as_str);
                 let before = world.api.sets.get(&name).map(|set| set.spec.clone());
                 let applied = world.api.apply(set, seen, timestamp(world.now))?;
@@ -274,25 +274,25 @@ impl Host for SimHost<'_> {
             }
         };
         if changes {
-            self.moment(Side::After)?;
+            self.fault_point(Side::After)?;
         }
         Ok(applied)
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Failure> {
-        self.moment(Side::Before)?;
+        self.fault_point(Side::Before)?;
         self.world.trace(|| format!("{action:?}"));
-        let done = self.carry_out(action);
+        let done = self.execute(action);
         self.world.trace(|| format!("{done:?}"));
         done?;
         self.world.count(action.name());
-        self.moment(Side::After)
+        self.fault_point(Side::After)
     }
 
     async fn analyse(&mut self, run: &AnalysisRun) -> Result<(), Failure> {
-        self.moment(Side::Before)?;
-        self.world.make_run(run);
-        self.moment(Side::After)
+        self.fault_point(Side::Before)?;
+        self.world.create_run(run);
+        self.fault_point(Side::After)
     }
 
     async fn emit(&mut self, event: &Event) -> Result<(), Failure> {
@@ -302,7 +302,7 @@ impl Host for SimHost<'_> {
     }
 
     async fn write_status(&mut self, status: Value) -> Result<String, Failure> {
-        self.moment(Side::Before)?;
+        self.fault_point(Side::Before)?;
         let current = self.world.api.resource["metadata"]["resourceVersion"].as_str();
         if current != Some(self.version.as_str()) {
             return Err(Failure::Conflict("the resource".into()));
@@ -310,10 +310,10 @@ impl Host for SimHost<'_> {
         let world = &mut *self.world;
         // The user retries a good version, so only bad ones count as rejected.
         if world.user.is_bad() {
-            world.judge.note_rejected(&status["rollout"]);
+            world.checker.record_rollback(&status["rollout"]);
         }
         let version = world.api.set_status(status);
-        self.moment(Side::After)?;
+        self.fault_point(Side::After)?;
         Ok(version)
     }
 }

@@ -9,7 +9,7 @@ use quorate_plan::testing;
 use quorate_wire::{GroupRequest, MemberRequest, MemberStatus, RestartBlocker};
 
 use crate::operator::nodes::{BROKEN, pod_status};
-use crate::rollout::{Answered, ERRS};
+use crate::rollout::{FAULTY_SUFFIX, RequestStats};
 
 #[derive(Clone, Debug)]
 pub(super) struct Process {
@@ -20,10 +20,10 @@ pub(super) struct Process {
     ends: Option<i64>,
     version: String,
     /// Until when it has a restart blocker, is unreachable for the operator, and is unready after a drain request.
-    pub busy: i64,
-    pub silent: i64,
-    drained: i64,
-    answered: Answered,
+    pub busy_until: i64,
+    pub silent_until: i64,
+    drained_until: i64,
+    counts: RequestStats,
 }
 
 #[derive(Clone, Debug)]
@@ -57,10 +57,10 @@ impl Members {
                 starts: now + rng.i64(0..1200),
                 ends: None,
                 version: version(pod),
-                busy: 0,
-                silent: 0,
-                drained: 0,
-                answered: Answered::default(),
+                busy_until: 0,
+                silent_until: 0,
+                drained_until: 0,
+                counts: RequestStats::default(),
             };
             let process = self.processes.entry(name.clone()).or_insert_with(fresh);
             if pod.metadata.deletion_timestamp.is_some() && process.ends.is_none() {
@@ -77,8 +77,8 @@ impl Members {
         }
         self.start(rng, now);
         self.all.step(rng)?;
-        self.answer(now);
-        self.report(api, now);
+        self.serve_requests(now);
+        self.update_pod_statuses(api, now);
         Ok(())
     }
 
@@ -93,49 +93,49 @@ impl Members {
     }
 
     /// Counts client requests on every ready member.
-    fn answer(&mut self, now: i64) {
+    fn serve_requests(&mut self, now: i64) {
         let leader = self.all.group.leader;
-        let errs = |process: &Process| process.version.ends_with(ERRS);
+        let returns_errors = |process: &Process| process.version.ends_with(FAULTY_SUFFIX);
         let leads = |pod: &str| leader.is_some() && self.all.id_of(pod) == leader;
-        let led_badly = self
+        let leader_is_bad = self
             .processes
             .iter()
-            .any(|(pod, process)| leads(pod) && errs(process));
+            .any(|(pod, process)| leads(pod) && returns_errors(process));
         let serving = self.processes.keys().filter(|pod| self.is_ready(pod, now));
         for pod in serving.cloned().collect::<Vec<_>>() {
-            let is_led_badly = led_badly && self.all.is_grouped(&pod);
+            let has_bad_leader = leader_is_bad && self.all.is_grouped(&pod);
             if let Some(process) = self.processes.get_mut(&pod) {
-                let errs = errs(process) || is_led_badly;
-                process.answered.more(errs);
+                let returns_errors = returns_errors(process) || has_bad_leader;
+                process.counts.add_traffic(returns_errors);
             }
         }
     }
 
     /// A running member's request counts, if the operator can reach it.
-    pub fn answered(&self, pod: &str, now: i64) -> Option<Answered> {
-        let process = self.processes.get(pod).filter(|p| p.silent <= now)?;
-        self.all.is_running(pod).then_some(process.answered)
+    pub fn request_counts(&self, pod: &str, now: i64) -> Option<RequestStats> {
+        let process = self.processes.get(pod).filter(|p| p.silent_until <= now)?;
+        self.all.is_running(pod).then_some(process.counts)
     }
 
     /// Whether any running member returns errors.
-    pub fn err(&self) -> bool {
-        self.all.running().any(|pod| self.errs(pod))
+    pub fn any_returns_errors(&self) -> bool {
+        self.all.running().any(|pod| self.returns_errors(pod))
     }
 
     /// Whether a pod runs a version that returns errors.
-    pub fn errs(&self, pod: &str) -> bool {
+    pub fn returns_errors(&self, pod: &str) -> bool {
         let process = self.processes.get(pod);
-        process.is_some_and(|process| process.version.ends_with(ERRS))
+        process.is_some_and(|process| process.version.ends_with(FAULTY_SUFFIX))
     }
 
-    fn report(&self, api: &mut Api, now: i64) {
+    fn update_pod_statuses(&self, api: &mut Api, now: i64) {
         for (name, pod) in &mut api.pods {
             let ready = self.is_ready(name, now);
             let process = self.processes.get(name);
             let broken = process.is_some_and(|p| p.version == BROKEN && p.starts <= now);
             let status = pod.status.as_ref();
-            let told = status.map(|status| status.container_statuses.is_some());
-            if told != Some(broken) || is_ready(pod) != ready {
+            let reported = status.map(|status| status.container_statuses.is_some());
+            if reported != Some(broken) || is_ready(pod) != ready {
                 pod.status = Some(pod_status(pod, ready, broken, now));
             }
         }
@@ -144,14 +144,14 @@ impl Members {
     /// Whether a member is ready and not recently drained.
     pub fn is_ready(&self, pod: &str, now: i64) -> bool {
         let process = self.processes.get(pod);
-        process.is_some_and(|process| process.drained <= now) && self.all.is_ready(pod)
+        process.is_some_and(|process| process.drained_until <= now) && self.all.is_ready(pod)
     }
 
     /// The member's status, or the connection error.
     pub fn status(&self, pod: &str, now: i64) -> Result<MemberStatus, String> {
         let (process, document) = (self.processes.get(pod), self.all.document(pod));
         let (process, document) = process.zip(document).ok_or("connection refused")?;
-        if process.silent > now {
+        if process.silent_until > now {
             return Err("timed out".into());
         }
         let work = RestartBlocker {
@@ -161,7 +161,7 @@ impl Members {
         };
         Ok(MemberStatus {
             ready: self.is_ready(pod, now),
-            restart_blockers: Vec::from_iter((process.busy > now).then_some(work)),
+            restart_blockers: Vec::from_iter((process.busy_until > now).then_some(work)),
             ..document
         })
     }
@@ -171,7 +171,7 @@ impl Members {
         if let Some(process) = self.processes.get_mut(pod) {
             self.all.stop(pod);
             process.starts = now + rng.i64(200..5000);
-            process.answered = Answered::default();
+            process.counts = RequestStats::default();
         }
     }
 
@@ -183,19 +183,19 @@ impl Members {
         &mut self,
         pod: &str,
         uid: &str,
-        asked: &MemberRequest,
+        member_request: &MemberRequest,
         now: i64,
     ) -> Result<(), String> {
         let process = self.processes.get_mut(pod).filter(|p| p.pod_uid == uid);
         let process = process.filter(|_| self.all.is_running(pod));
         let process = process.ok_or("connection refused")?;
-        if asked.name == "Drain" {
-            process.busy = process.busy.min(now + 1000);
-            process.drained = now + 3000;
+        if member_request.name == "Drain" {
+            process.busy_until = process.busy_until.min(now + 1000);
+            process.drained_until = now + 3000;
             return Ok(());
         }
-        let Some(request) = GroupRequest::read(&asked.path, &asked.body) else {
-            let is_known = self.all.tell(&asked.path, &asked.body);
+        let Some(request) = GroupRequest::read(&member_request.path, &member_request.body) else {
+            let is_known = self.all.tell(&member_request.path, &member_request.body);
             return is_known.then_some(()).ok_or("no such request".into());
         };
         let done = self.all.ask(pod, &request);

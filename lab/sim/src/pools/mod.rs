@@ -3,8 +3,8 @@
 //! groups. A kind added to the registry is covered by this simulation and by `tests` automatically.
 
 mod argo;
+mod checker;
 mod host;
-mod judge;
 mod members;
 mod runs;
 #[cfg(test)]

@@ -10,10 +10,10 @@ use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure};
 
 /// The time allowed to converge after the faults end, in milliseconds.
-pub(super) const PATIENCE: i64 = 240_000;
+pub(super) const CONVERGENCE_TIMEOUT: i64 = 240_000;
 
 /// Required counters, in addition to one per kind, member request and refusal.
-const OTHERS: [&str; 22] = [
+const REQUIRED_COVERAGE: [&str; 22] = [
     "Apply",
     "DeletePod",
     "MarkClaim",
@@ -41,7 +41,7 @@ const OTHERS: [&str; 22] = [
 /// Requests and refusals that this simulation need not reach. The `operator` simulation covers those that need a lost or damaged
 /// disk, outside edits, an earlier resource or rare timing. The planner's table tests cover certificates, a burning budget with
 /// no other wait, and the requests of a Cache in mode `Cluster`.
-const ELSEWHERE: [&str; 8] = [
+const COVERED_ELSEWHERE: [&str; 8] = [
     Refusal::BadCertificates.name(),
     Refusal::BudgetBurns.name(),
     Refusal::ForeignClaim.name(),
@@ -62,27 +62,30 @@ impl Simulation for Pools {
         let kinds: Vec<_> = all().collect();
         let kind = kinds[usize::try_from(seed).unwrap_or(0) % kinds.len()];
         let mut world = World::new(kind, seed, print);
-        let end = world.calm_from + PATIENCE;
+        let end = world.faults_end + CONVERGENCE_TIMEOUT;
         loop {
             world.tick();
-            if let Some(what) = world.broken.take() {
+            if let Some(what) = world.violation.take() {
                 return Err(Failure { seed, what });
             }
-            if world.faults_allowed() || !world.user.is_content() {
+            if world.faults_allowed() || !world.user.is_done() {
                 continue;
             }
-            let Some(missing) = world.missing() else {
+            let Some(missing) = world.unmet() else {
                 break;
             };
             if world.now > end {
-                let what = format!("it does not converge to the spec: {missing} ({})", world.said());
+                let what = format!(
+                    "it does not converge to the spec: {missing} ({})",
+                    world.conditions()
+                );
                 return Err(Failure { seed, what });
             }
         }
         world.count(&kind.names().kind);
         Ok(Outcome {
             hash: world.hash,
-            length: (world.now - world.calm_from).unsigned_abs(),
+            length: (world.now - world.faults_end).unsigned_abs(),
             counters: world.counters,
         })
     }
@@ -92,8 +95,11 @@ impl Simulation for Pools {
         let refusals = refusals.map(|refusal| refusal.name());
         let requests = all().flat_map(AnyKind::requests).copied();
         let kinds = all().map(|kind| kind.names().kind.as_str());
-        let demanded = kinds.chain(requests).chain(refusals).chain(OTHERS);
-        counters.without(demanded.filter(|what| !ELSEWHERE.contains(what)))
+        let required = kinds
+            .chain(requests)
+            .chain(refusals)
+            .chain(REQUIRED_COVERAGE);
+        counters.without(required.filter(|what| !COVERED_ELSEWHERE.contains(what)))
     }
 
     fn bugs() -> Vec<Bug> {

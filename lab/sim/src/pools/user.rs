@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::world::World;
 use crate::operator::nodes::{BROKEN, timestamp};
-use crate::rollout::{ERRS, Policy, answer, is_bad};
+use crate::rollout::{FAULTY_SUFFIX, Policy, is_bad, user_response};
 
 #[derive(Clone, Debug)]
 pub(super) struct User {
@@ -19,7 +19,7 @@ pub(super) struct User {
     paused: bool,
     pub policy: Policy,
     /// The user expects the operator to roll a bad version back.
-    trusts: bool,
+    expects_rollback: bool,
     releases: u32,
     next: i64,
 }
@@ -28,18 +28,18 @@ impl User {
     pub fn new(example: &'static Example, rng: &mut Rng) -> Self {
         let pick = |size: &Size| size.members[rng.usize(..size.members.len())];
         let members = example.pools.iter().map(pick).collect();
-        let is_slip = rng.u8(..) < 20;
+        let starts_broken = rng.u8(..) < 20;
         let policy = Policy::any(rng);
-        let mut user = User::asks_for(example, members);
+        let mut user = User::with_members(example, members);
         user.policy = policy;
-        if is_slip {
+        if starts_broken {
             user.version = BROKEN.into();
         }
         user
     }
 
     /// A user with a valid initial spec.
-    pub fn asks_for(example: &'static Example, members: Vec<i32>) -> Self {
+    pub fn with_members(example: &'static Example, members: Vec<i32>) -> Self {
         User {
             example,
             members,
@@ -47,7 +47,7 @@ impl User {
             good: "1.0.1".into(),
             paused: false,
             policy: Policy::None,
-            trusts: false,
+            expects_rollback: false,
             releases: 1,
             next: 0,
         }
@@ -58,7 +58,7 @@ impl User {
         spec["image"] = json!(format!("member:{}", self.version));
         spec["version"] = json!(self.version);
         spec["paused"] = json!(self.paused);
-        self.policy.say(&mut spec);
+        self.policy.write_to(&mut spec);
         spec
     }
 
@@ -67,14 +67,14 @@ impl User {
         self.releases += 1;
         self.version = format!("1.0.{}", self.releases);
         self.good.clone_from(&self.version);
-        self.trusts = false;
+        self.expects_rollback = false;
     }
 
     /// Switches to a version that returns errors, which only an analysis detects.
-    pub fn slip(&mut self) {
+    pub fn release_bad(&mut self) {
         self.releases += 1;
-        self.version = format!("1.0.{}{ERRS}", self.releases);
-        self.trusts = true;
+        self.version = format!("1.0.{}{FAULTY_SUFFIX}", self.releases);
+        self.expects_rollback = true;
     }
 
     /// Whether the requested version is broken or returns errors.
@@ -83,28 +83,29 @@ impl User {
     }
 
     /// Whether the user has nothing left to revert.
-    pub fn is_content(&self) -> bool {
-        !self.paused && (!self.is_bad() || self.trusts)
+    pub fn is_done(&self) -> bool {
+        !self.paused && (!self.is_bad() || self.expects_rollback)
     }
 }
 
 impl World {
     /// Takes the user's next action, if one is due.
-    pub(super) fn user_acts(&mut self) {
+    pub(super) fn step_user(&mut self) {
         if self.now < self.user.next {
             return;
         }
         self.user.next = self.now + self.rng.i64(800..12_000);
-        let content = self.user.is_content();
-        if self.api.is_deleting() || self.answers() || content && !self.faults_allowed() {
+        let is_done = self.user.is_done();
+        if self.api.is_deleting() || self.respond_to_rollout() || is_done && !self.faults_allowed()
+        {
             return;
         }
         // A rollback needs a stable version.
         let ran = !self.api.resource["status"]["stable"].is_null();
-        let what = match (content, self.rng.u8(0..23)) {
+        let what = match (is_done, self.rng.u8(0..23)) {
             (false, turn) => {
                 self.user.paused = false;
-                if !self.user.trusts {
+                if !self.user.expects_rollback {
                     if self.user.is_bad() && turn < 8 {
                         self.user.release();
                     }
@@ -124,11 +125,11 @@ impl World {
             }
             (_, 15..18) => {
                 self.user.version = BROKEN.into();
-                self.user.trusts = ran && self.user.policy != Policy::None;
+                self.user.expects_rollback = ran && self.user.policy != Policy::None;
                 "edit: broken version"
             }
             (_, 18..21) if ran && self.user.policy.analyses() => {
-                self.user.slip();
+                self.user.release_bad();
                 "edit: version that answers with errors"
             }
             (_, 18..22) => {
@@ -149,9 +150,9 @@ impl World {
     }
 
     /// Responds to a rollout that waits for the user. Returns whether there was one.
-    fn answers(&mut self) -> bool {
-        let said = answer(&self.api.resource["status"], &self.user.version);
-        let Some((what, text)) = said else {
+    fn respond_to_rollout(&mut self) -> bool {
+        let response = user_response(&self.api.resource["status"], &self.user.version);
+        let Some((what, text)) = response else {
             return false;
         };
         self.count(what);

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::NAME;
 use super::argo::Runs;
-use super::host::{Hit, SimHost};
-use super::judge::Judge;
+use super::checker::Checker;
+use super::host::{SimHost, WriteFault};
 use super::members::{Members, Process};
 use super::user::User;
 use crate::controller::Controller;
@@ -30,7 +30,7 @@ pub(super) struct World {
     pub kind: &'static dyn AnyKind,
     pub api: Api,
     pub members: Members,
-    pub judge: Judge,
+    pub checker: Checker,
     pub user: User,
     pub counters: Counters,
     controller: Controller,
@@ -39,16 +39,16 @@ pub(super) struct World {
     /// Each member's latest status.
     pub answers: BTreeMap<String, Answer>,
     memory: Memory,
-    pub next_round: i64,
+    pub next_reconcile: i64,
     /// The number of the operator's attempted writes, and the time of the last.
     pub writes: u32,
     pub last_write: i64,
     /// The write to fail.
-    pub hit: Option<Hit>,
+    pub write_fault: Option<WriteFault>,
     /// When fault injection ends.
-    pub calm_from: i64,
+    pub faults_end: i64,
     /// The first violated property.
-    pub broken: Option<String>,
+    pub violation: Option<String>,
     print: bool,
     pub hash: u64,
 }
@@ -59,20 +59,20 @@ impl World {
         let mut rng = Rng::with_seed(seed);
         let max_unavailable_gate = rng.bool();
         let user = User::new(kind.example(), &mut rng);
-        let calm_for = rng.i64(6_000..60_000);
+        let fault_duration = rng.i64(6_000..60_000);
         let controller = Controller::any(&mut rng);
-        let mut world = World::of(kind, user, rng);
+        let mut world = World::without_faults(kind, user, rng);
         world.api.rules.max_unavailable_gate = max_unavailable_gate;
-        world.calm_from += calm_for;
+        world.faults_end += fault_duration;
         world.controller = controller;
-        world.runs = (calm_for % 3 == 0).then(Runs::new);
+        world.runs = (fault_duration % 3 == 0).then(Runs::new);
         world.print = print;
         world
     }
 
     /// A world without random faults. Tests inject their own.
-    pub fn of(kind: &'static dyn AnyKind, user: User, rng: Rng) -> Self {
-        let (now, names, asks) = (1_000_000, kind.names(), kind.requests());
+    pub fn without_faults(kind: &'static dyn AnyKind, user: User, rng: Rng) -> Self {
+        let (now, names, requests) = (1_000_000, kind.names(), kind.requests());
         let resource = json!({
             "apiVersion": names.api_version, "kind": names.kind,
             "metadata": { "name": NAME, "namespace": "default", "uid": "resource", "generation": 0 },
@@ -82,8 +82,8 @@ impl World {
             ..Api::default()
         };
         api.edit_spec(user.spec());
-        let mut judge = Judge::default();
-        judge.drains = asks.contains(&"Drain");
+        let mut checker = Checker::default();
+        checker.drains = requests.contains(&"Drain");
         let members =
             testing::Members::new(kind, kind.example().voters, "default", NAME, "resource");
         World {
@@ -91,27 +91,27 @@ impl World {
             kind,
             api,
             members: Members::of(members),
-            judge,
+            checker,
             user,
             counters: Counters::default(),
             controller: Controller::default(),
             runs: None,
             answers: BTreeMap::new(),
             memory: Memory::default(),
-            next_round: now,
+            next_reconcile: now,
             writes: 0,
-            hit: None,
+            write_fault: None,
             last_write: now,
-            calm_from: now,
+            faults_end: now,
             rng,
-            broken: None,
+            violation: None,
             print: false,
             hash: 0xcbf2_9ce4_8422_2325,
         }
     }
 
     pub fn faults_allowed(&self) -> bool {
-        self.now < self.calm_from
+        self.now < self.faults_end
     }
 
     pub fn count(&mut self, what: &'static str) {
@@ -139,27 +139,27 @@ impl World {
         let partition = json
             .pointer("/spec/updateStrategy/rollingUpdate/partition")
             .cloned();
-        let words = format!(
+        let line_text = format!(
             "apply {}: replicas {}, partition {}, {}",
             json["metadata"]["name"],
             json["spec"]["replicas"],
             partition.unwrap_or_default(),
             image.unwrap_or_default(),
         );
-        self.trace(|| words);
+        self.trace(|| line_text);
     }
 
     /// Records the first violation, which ends the seed.
-    pub fn hold(&mut self, verdict: Result<(), String>) {
-        if let Err(what) = verdict {
-            self.broken.get_or_insert(what);
+    pub fn record(&mut self, result: Result<(), String>) {
+        if let Err(what) = result {
+            self.violation.get_or_insert(what);
         }
     }
 
     /// Deletes a pod on the operator's behalf.
-    pub fn take(&mut self, pod: &str) {
-        let judged = self.judge.take(&self.api, &self.members, pod);
-        self.hold(judged);
+    pub fn disrupt(&mut self, pod: &str) {
+        let checked = self.checker.check_disruption(&self.api, &self.members, pod);
+        self.record(checked);
         self.stop(pod);
     }
 
@@ -172,7 +172,7 @@ impl World {
     /// Advances the world by 200 ms.
     pub fn tick(&mut self) {
         self.now += 200;
-        self.user_acts();
+        self.step_user();
         if self.faults_allowed() {
             self.fault();
         }
@@ -181,26 +181,27 @@ impl World {
             stop.iter().for_each(|pod| self.stop(pod));
         }
         let stepped = self.members.step(&mut self.api, &mut self.rng, self.now);
-        self.hold(stepped);
+        self.record(stepped);
         self.scrape();
         let faults = self.faults_allowed().then_some(&mut self.rng);
         if self.controller.is_due(true, self.now, faults) {
-            self.controller.looks();
+            self.controller.mark_reconciled();
             for set in self.kind.sets(NAME) {
-                self.control(&set);
+                self.run_set_controller(&set);
             }
         }
-        self.judge.watch(&self.api, &self.members, self.now);
-        if self.now >= self.next_round && self.broken.is_none() {
-            self.operate();
+        self.checker
+            .update_disrupted(&self.api, &self.members, self.now);
+        if self.now >= self.next_reconcile && self.violation.is_none() {
+            self.reconcile_once();
         }
     }
 
     /// Runs the StatefulSet controller once.
-    fn control(&mut self, set: &str) {
+    fn run_set_controller(&mut self, set: &str) {
         match self.api.control(set, timestamp(self.now)) {
-            Ok(deleted) => deleted.iter().for_each(|pod| self.take(pod)),
-            Err(unsupported) => self.hold(Err(unsupported)),
+            Ok(deleted) => deleted.iter().for_each(|pod| self.disrupt(pod)),
+            Err(unsupported) => self.record(Err(unsupported)),
         }
     }
 
@@ -223,11 +224,11 @@ impl World {
                 "eviction"
             }
             6..9 => {
-                self.ail(&pod, |process| process.silent = until);
+                self.degrade(&pod, |process| process.silent_until = until);
                 "member silent"
             }
             9..12 => {
-                self.ail(&pod, |process| process.busy = until);
+                self.degrade(&pod, |process| process.busy_until = until);
                 "member busy"
             }
             _ => {
@@ -241,14 +242,14 @@ impl World {
         self.trace(|| format!("{what}: {pod}"));
     }
 
-    fn ail(&mut self, pod: &str, set: impl FnOnce(&mut Process)) {
+    fn degrade(&mut self, pod: &str, set: impl FnOnce(&mut Process)) {
         if let Some(process) = self.members.processes.get_mut(pod) {
             set(process);
         }
     }
 
     /// Runs one reconcile.
-    pub fn operate(&mut self) {
+    pub fn reconcile_once(&mut self) {
         let mut memory = std::mem::take(&mut self.memory);
         let key = Key {
             namespace: "default".into(),
@@ -279,12 +280,12 @@ impl World {
             }
             Ok(Round::Gone) => 1000,
             Ok(Round::Rejected(why)) => {
-                self.hold(Err(format!("a valid spec was rejected: {why}")));
+                self.record(Err(format!("a valid spec was rejected: {why}")));
                 1000
             }
             Err(_) => 400,
         };
-        self.next_round = self.now + pause + self.rng.i64(0..200);
+        self.next_reconcile = self.now + pause + self.rng.i64(0..200);
     }
 
     /// The desired replicas per StatefulSet.
@@ -294,7 +295,7 @@ impl World {
     }
 
     /// How the world differs from the spec; `None` if it matches.
-    pub fn missing(&self) -> Option<String> {
+    pub fn unmet(&self) -> Option<String> {
         if self.api.is_deleting() {
             let (sets, pods) = (self.api.sets.len(), self.api.pods.len());
             let left = sets + pods + self.api.objects.len();
@@ -338,7 +339,7 @@ impl World {
     }
 
     /// The resource's conditions.
-    pub fn said(&self) -> String {
+    pub fn conditions(&self) -> String {
         self.api.resource["status"]["conditions"].to_string()
     }
 }

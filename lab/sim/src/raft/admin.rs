@@ -7,7 +7,7 @@ use quorate_raft::{Change, MemberId, Raft, Role, Ticket};
 
 use super::GROUP;
 use super::counters::Reached;
-use super::world::{Asker, Event, Phase, World};
+use super::world::{Event, Phase, Requester, World};
 use crate::queue::{Time, ms};
 
 /// The administrator's desired membership and pending request.
@@ -16,10 +16,10 @@ pub(super) struct Admin {
     /// The slots that shall hold voters.
     pub wanted: BTreeSet<usize>,
     pub bootstrapped: bool,
-    waits: Option<(Ticket, Time)>,
+    pending: Option<(Ticket, Time)>,
     /// Identities whose removal was requested. Like the operator, it never adds them again, because such a member takes a
     /// new identity as soon as it learns of its removal.
-    let_go: BTreeSet<MemberId>,
+    removed: BTreeSet<MemberId>,
 }
 
 impl Admin {
@@ -27,20 +27,20 @@ impl Admin {
         Admin {
             wanted: (0..members).collect(),
             bootstrapped: false,
-            waits: None,
-            let_go: BTreeSet::new(),
+            pending: None,
+            removed: BTreeSet::new(),
         }
     }
 }
 
 impl World {
     pub(super) fn administrate(&mut self) {
-        let impatient = self.swarm.impatient;
+        let impatient = self.swarm.overlapping_changes;
         let pause = self.rng.u64(if impatient { 1..8 } else { 5..40 });
         self.queue.after(ms(pause), Event::Admin);
         self.restart_removed();
         let now = self.now();
-        let waits = self.admin.waits.is_some_and(|(_, until)| now < until);
+        let waits = self.admin.pending.is_some_and(|(_, until)| now < until);
         if waits && !(impatient && self.admin.bootstrapped) {
             return;
         }
@@ -55,16 +55,16 @@ impl World {
         else {
             return;
         };
-        let under_way = raft.is_joint() || !raft.configuration_committed();
+        let in_progress = raft.is_joint() || !raft.configuration_committed();
         let expected = raft.configuration_index();
-        if under_way && (!self.swarm.impatient || self.rng.bool()) {
+        if in_progress && (!self.swarm.overlapping_changes || self.rng.bool()) {
             return;
         }
         let Some(change) = self.next_change(slot) else {
             return;
         };
         if let Change::Reconfigure { remove, .. } = &change {
-            self.admin.let_go.extend(remove);
+            self.admin.removed.extend(remove);
         }
         // Occasionally base the change on an outdated configuration.
         let expected = if self.rng.u8(..20) == 0 {
@@ -77,8 +77,8 @@ impl World {
 
     fn request(&mut self, slot: usize, request: Request) {
         let until = self.now() + ms(700);
-        let ticket = self.ask(slot, Asker::Admin, request);
-        self.admin.waits = Some((ticket, until));
+        let ticket = self.send_request(slot, Requester::Admin, request);
+        self.admin.pending = Some((ticket, until));
     }
 
     fn bootstrap(&mut self) {
@@ -90,9 +90,13 @@ impl World {
         }
     }
 
-    pub(super) fn admin_hears(&mut self, ticket: Ticket, reply: Reply) {
-        if self.admin.waits.is_some_and(|(waited, _)| waited == ticket) {
-            self.admin.waits = None;
+    pub(super) fn on_admin_reply(&mut self, ticket: Ticket, reply: Reply) {
+        if self
+            .admin
+            .pending
+            .is_some_and(|(waited, _)| waited == ticket)
+        {
+            self.admin.pending = None;
         }
         match reply {
             Reply::Done => self.admin.bootstrapped = true,
@@ -140,7 +144,7 @@ impl World {
                 .copied()
                 .filter(|slot| {
                     self.slots[*slot].identity.is_some_and(|id| {
-                        !members.contains(&id) && !self.admin.let_go.contains(&id)
+                        !members.contains(&id) && !self.admin.removed.contains(&id)
                     }) && self.slots[*slot].process.is_some()
                 })
                 .collect();
@@ -159,14 +163,14 @@ impl World {
         // Adding first keeps more copies, removing first is needed when a quorum is at stake: both must work.
         let add_first = self.rng.bool();
         if let Some(slot) = missing.first().filter(|_| add_first || remove.is_empty()) {
-            let place = &self.slots[*slot];
-            return Some(Change::AddLearner(place.identity?, place.contact()));
+            let node = &self.slots[*slot];
+            return Some(Change::AddLearner(node.identity?, node.contact()));
         }
         if promote.is_empty() && remove.is_empty() {
             return None;
         }
         // During a partition, removing one at a time could leave voters that cannot reach each other. No operator does that.
-        let remove = if self.phase == Phase::Standoff || self.rng.bool() {
+        let remove = if self.phase == Phase::PartialPartition || self.rng.bool() {
             remove
         } else {
             remove.into_iter().take(1).collect()
@@ -192,14 +196,18 @@ impl World {
                     self.kill(slot, false);
                     self.queue.after(ms(5), Event::Start { slot });
                 }
-                MemberState::Damaged if process.groups.can_set_aside() && self.rng.u8(..4) > 0 => {
+                MemberState::Damaged if process.groups.can_quarantine() && self.rng.u8(..4) > 0 => {
                     if let Some(incarnation) = self.slots[slot].identity {
-                        self.ask(slot, Asker::Admin, Request::SetAside { incarnation });
+                        self.send_request(
+                            slot,
+                            Requester::Admin,
+                            Request::Quarantine { incarnation },
+                        );
                     }
                 }
                 // A removed member may never learn of it if all its peers are gone too, so occasionally wipe it.
                 MemberState::Empty | MemberState::Running
-                    if !self.is_let_go(slot) || self.rng.u8(..16) > 0 => {}
+                    if !self.is_removed(slot) || self.rng.u8(..16) > 0 => {}
                 MemberState::Damaged | MemberState::Empty | MemberState::Running => {
                     self.kill(slot, false);
                     self.slots[slot].wipe();
@@ -212,7 +220,7 @@ impl World {
     }
 
     /// Whether the slot is wanted but its identity was removed from the group.
-    fn is_let_go(&self, slot: usize) -> bool {
+    fn is_removed(&self, slot: usize) -> bool {
         let configuration = self
             .leader()
             .and_then(|leader| self.raft(leader))
@@ -220,7 +228,7 @@ impl World {
             .map(Raft::configuration);
         self.admin.wanted.contains(&slot)
             && self.slots[slot].identity.is_some_and(|id| {
-                self.admin.let_go.contains(&id)
+                self.admin.removed.contains(&id)
                     && configuration.is_some_and(|those| !those.contains(id))
             })
     }

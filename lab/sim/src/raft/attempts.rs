@@ -10,8 +10,8 @@ use quorate_raft::{Change, Configuration, Entry, Index, MemberId, Payload, Term,
 /// Counts how often each operation was requested, refused and committed.
 #[derive(Debug, Default)]
 pub struct Attempts {
-    effects: BTreeMap<What, Effect>,
-    asked: BTreeMap<Ticket, What>,
+    counts: BTreeMap<Operation, AttemptCounts>,
+    by_ticket: BTreeMap<Ticket, Operation>,
     /// Committed entries are counted up to here.
     counted: Index,
     /// The latest committed configuration and its index.
@@ -20,34 +20,34 @@ pub struct Attempts {
 
 /// The operation that a request or log entry stands for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum What {
+enum Operation {
     Write(Bytes),
     /// Opens a session with this lifetime.
     Open(u64),
     Close(u64),
     /// Changes the configuration at this index.
-    Change(Index, Changed),
+    Change(Index, ConfigDiff),
 }
 
 /// The difference between two configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Changed {
+struct ConfigDiff {
     added: BTreeSet<MemberId>,
     promoted: BTreeSet<MemberId>,
     removed: BTreeSet<MemberId>,
 }
 
-impl Changed {
+impl ConfigDiff {
     fn by(change: &Change) -> Self {
         match change {
-            Change::AddLearner(id, _) => Changed {
+            Change::AddLearner(id, _) => ConfigDiff {
                 added: BTreeSet::from([*id]),
-                ..Changed::default()
+                ..ConfigDiff::default()
             },
-            Change::Reconfigure { promote, remove } => Changed {
+            Change::Reconfigure { promote, remove } => ConfigDiff {
                 promoted: promote.clone(),
                 removed: remove.clone(),
-                ..Changed::default()
+                ..ConfigDiff::default()
             },
         }
     }
@@ -55,7 +55,7 @@ impl Changed {
     /// Empty if `new` only leaves joint consensus.
     fn between(old: &Configuration, new: &Configuration) -> Self {
         let stay = |configuration: &Configuration| &configuration.voters | &configuration.learners;
-        Changed {
+        ConfigDiff {
             added: &new.learners - &stay(old),
             promoted: &new.voters - &old.voters,
             removed: &stay(old) - &stay(new),
@@ -64,20 +64,20 @@ impl Changed {
 }
 
 #[derive(Debug, Default)]
-struct Effect {
-    asked: usize,
+struct AttemptCounts {
+    requested: usize,
     refused: usize,
     committed: Vec<(Index, Term)>,
 }
 
-impl What {
-    fn asked(request: Request) -> Option<Self> {
+impl Operation {
+    fn from_request(request: Request) -> Option<Self> {
         match request {
-            Request::Write(write) => Some(What::Write(write.command)),
-            Request::OpenSession { lifetime_ms } => Some(What::Open(lifetime_ms)),
-            Request::CloseSession { session } => Some(What::Close(session)),
+            Request::Write(write) => Some(Operation::Write(write.command)),
+            Request::OpenSession { lifetime_ms } => Some(Operation::Open(lifetime_ms)),
+            Request::CloseSession { session } => Some(Operation::Close(session)),
             Request::Change { expected, change } => {
-                Some(What::Change(expected, Changed::by(&change)))
+                Some(Operation::Change(expected, ConfigDiff::by(&change)))
             }
             _ => None,
         }
@@ -86,17 +86,17 @@ impl What {
 
 impl Attempts {
     /// Records a request.
-    pub fn ask(&mut self, ticket: Ticket, request: &Request) {
-        if let Some(what) = What::asked(request.clone()) {
-            self.effects.entry(what.clone()).or_default().asked += 1;
-            self.asked.insert(ticket, what);
+    pub fn record_request(&mut self, ticket: Ticket, request: &Request) {
+        if let Some(what) = Operation::from_request(request.clone()) {
+            self.counts.entry(what.clone()).or_default().requested += 1;
+            self.by_ticket.insert(ticket, what);
         }
     }
 
     /// Records that a request was refused.
     pub fn refuse(&mut self, ticket: Ticket) {
-        if let Some(what) = self.asked.get(&ticket)
-            && let Some(effect) = self.effects.get_mut(what)
+        if let Some(what) = self.by_ticket.get(&ticket)
+            && let Some(effect) = self.counts.get_mut(what)
         {
             effect.refused += 1;
             check(what, effect);
@@ -113,14 +113,14 @@ impl Attempts {
             let what = match &entry.payload {
                 Payload::Configuration(new) => {
                     let (index, old) = &self.configuration;
-                    let what = What::Change(*index, Changed::between(old, new));
+                    let what = Operation::Change(*index, ConfigDiff::between(old, new));
                     self.configuration = (entry.index, new.clone());
                     Some(what)
                 }
-                payload => request_in(payload).and_then(What::asked),
+                payload => request_in(payload).and_then(Operation::from_request),
             };
             if let Some(what) = what
-                && let Some(effect) = self.effects.get_mut(&what)
+                && let Some(effect) = self.counts.get_mut(&what)
             {
                 effect.committed.push((entry.index, entry.term));
                 check(&what, effect);
@@ -129,15 +129,18 @@ impl Attempts {
     }
 
     /// Every position at which the request's operation was committed.
-    pub fn places(&self, ticket: Ticket) -> &[(Index, Term)] {
-        let effect = self.asked.get(&ticket).and_then(|it| self.effects.get(it));
+    pub fn positions(&self, ticket: Ticket) -> &[(Index, Term)] {
+        let effect = self
+            .by_ticket
+            .get(&ticket)
+            .and_then(|it| self.counts.get(it));
         effect.map_or(&[][..], |effect| &effect.committed)
     }
 }
 
-fn check(what: &What, effect: &Effect) {
+fn check(what: &Operation, effect: &AttemptCounts) {
     assert!(
-        effect.committed.len() + effect.refused <= effect.asked,
+        effect.committed.len() + effect.refused <= effect.requested,
         "answers: {what:?} was refused but is in the log: {effect:?}"
     );
 }
@@ -176,7 +179,7 @@ mod tests {
             expected: 2,
             change,
         };
-        tickets.for_each(|ticket| attempts.ask(ticket, &request));
+        tickets.for_each(|ticket| attempts.record_request(ticket, &request));
         attempts.commit(&[
             configuration(1, &[1, 2], &[], &[]),
             configuration(2, &[1, 2], &[], &[3]),
@@ -192,12 +195,12 @@ mod tests {
             configuration(3, &[2, 3], &[1, 2], &[]),
             configuration(4, &[2, 3], &[], &[]),
         ]);
-        assert_eq!(attempts.places(8), [(3, 1)]);
+        assert_eq!(attempts.positions(8), [(3, 1)]);
     }
 
     #[test]
     #[should_panic(expected = "was refused but is in the log")]
-    fn a_change_that_was_refused_and_is_made_is_found() {
+    fn refused_but_committed_change_is_detected() {
         let mut attempts = asked(7..8);
         attempts.refuse(7);
         attempts.commit(&[configuration(3, &[2, 3], &[1, 2], &[])]);

@@ -8,33 +8,33 @@ use quorate_raft::{Body, Contact, MemberId, SnapshotMeta, Term, Ticket};
 
 use super::GROUP;
 use super::counters::Reached;
-use super::world::{Asker, Event, Phase, World};
-use crate::network::Odd;
+use super::world::{Event, Phase, Requester, World};
+use crate::network::MessageFault;
 use crate::queue::{Time, ms};
 
 /// How often a stalled disk is polled.
-const THAW: Time = ms(10);
+const STALL_POLL_INTERVAL: Time = ms(10);
 
 impl World {
-    pub(super) fn carry_out(&mut self, slot: usize, effects: Vec<Effect>) {
-        let life = self.slots[slot].life;
+    pub(super) fn handle_effects(&mut self, slot: usize, effects: Vec<Effect>) {
+        let incarnation = self.slots[slot].incarnation;
         for effect in effects {
-            if !self.lives(slot, life) {
+            if !self.is_running(slot, incarnation) {
                 return;
             }
-            self.carry(slot, effect);
+            self.handle_effect(slot, effect);
         }
     }
 
-    fn carry(&mut self, slot: usize, effect: Effect) {
-        let place = &mut self.slots[slot];
-        let Some(process) = &mut place.process else {
+    fn handle_effect(&mut self, slot: usize, effect: Effect) {
+        let node = &mut self.slots[slot];
+        let Some(process) = &mut node.process else {
             return;
         };
         match effect {
             Effect::Log { id, records } => {
                 if let Some(raft) = process.groups.raft(GROUP) {
-                    self.protocol.logged(raft, &records, &mut self.counters);
+                    self.safety.logged(raft, &records, &mut self.counters);
                 }
                 process.to_write.push((id, records));
                 self.write(slot);
@@ -63,7 +63,11 @@ impl World {
                     self.disk_failed(slot);
                 }
             }
-            Effect::HandsOver { to, ailment, .. } => self.hands_over(slot, to, ailment),
+            Effect::TransferStarted {
+                to,
+                degradation: ailment,
+                ..
+            } => self.on_auto_transfer(slot, to, ailment),
             Effect::Changed => {}
         }
     }
@@ -71,32 +75,32 @@ impl World {
     /// Appends all queued records and schedules one sync, like the runtime's writer thread.
     fn write(&mut self, slot: usize) {
         let now = self.now();
-        let place = &mut self.slots[slot];
-        let Some(process) = &mut place.process else {
+        let node = &mut self.slots[slot];
+        let Some(process) = &mut node.process else {
             return;
         };
         if process.syncing || process.to_write.is_empty() {
             return;
         }
         let Some(log) = &mut process.log else {
-            panic!("{} is damaged and wants to write", place.name)
+            panic!("{} is damaged and wants to write", node.name)
         };
-        let tears = place.tears && process.to_write.len() > 2;
+        let tears = node.tears && process.to_write.len() > 2;
         for (id, records) in std::mem::take(&mut process.to_write) {
-            place.mirror.append(&records);
+            node.wal_model.append(&records);
             if log.append(id, &records).is_err() {
                 return self.disk_failed(slot);
             }
         }
         process.syncing = true;
         if tears {
-            place.tears = false;
+            node.tears = false;
             let power_loss = true;
             self.queue.after(50, Event::Crash { slot, power_loss });
         }
-        let (life, slow) = (place.life, now < place.slow_until);
+        let (incarnation, slow) = (node.incarnation, now < node.slow_until);
         let delay = self.sync_delay(slow);
-        self.queue.after(delay, Event::Synced { slot, life });
+        self.queue.after(delay, Event::Synced { slot, incarnation });
     }
 
     fn sync_delay(&mut self, slow: bool) -> Time {
@@ -111,15 +115,17 @@ impl World {
         }
     }
 
-    pub(super) fn synced(&mut self, slot: usize, life: u64) {
-        if !self.lives(slot, life) {
+    pub(super) fn synced(&mut self, slot: usize, incarnation: u64) {
+        if !self.is_running(slot, incarnation) {
             return;
         }
         if self.slots[slot].is_frozen(self.now(), true) {
-            return self.queue.after(THAW, Event::Synced { slot, life });
+            return self
+                .queue
+                .after(STALL_POLL_INTERVAL, Event::Synced { slot, incarnation });
         }
-        let place = &mut self.slots[slot];
-        let Some(process) = &mut place.process else {
+        let node = &mut self.slots[slot];
+        let Some(process) = &mut node.process else {
             return;
         };
         let Some(log) = &mut process.log else { return };
@@ -128,9 +134,9 @@ impl World {
             self.counters.hit(Reached::FailedSync);
             return self.disk_failed(slot);
         };
-        let entries = place.mirror.sync();
-        if let Some(id) = place.identity {
-            self.protocol.durable(id, &entries);
+        let entries = node.wal_model.sync();
+        if let Some(id) = node.identity {
+            self.safety.durable(id, &entries);
         }
         let Some(input) = synced else { return };
         if let Input::Written(durable) = &input {
@@ -141,7 +147,7 @@ impl World {
             .into_iter()
             .partition(|(after, ..)| *after <= durable);
         process.held = held;
-        self.give(slot, input);
+        self.push_input(slot, input);
         for (_, to, contact, message) in free {
             self.send(slot, to, &contact, &message);
         }
@@ -159,52 +165,58 @@ impl World {
 
     fn send(&mut self, slot: usize, to: MemberId, contact: &Contact, message: &PeerMessage) {
         let now = self.now();
-        let place = &self.slots[slot];
-        let (Some(from), Some(process)) = (place.identity, &place.process) else {
+        let node = &self.slots[slot];
+        let (Some(from), Some(process)) = (node.identity, &node.process) else {
             return;
         };
         assert!(
-            process.log.is_some() || !commits(message),
+            process.log.is_some() || !makes_promise(message),
             "{} is damaged but sends {message:?}",
-            place.name
+            node.name
         );
         if let Some((term, candidate)) = vote_in(message, from, to) {
             assert!(
-                place.mirror.has_voted(term, candidate),
+                node.wal_model.has_voted(term, candidate),
                 "durability: {} sends its vote for {candidate} in term {term}, which is not on its disk",
-                place.name
+                node.name
             );
         }
-        self.protocol.sent(from, to, message);
+        self.safety.sent(from, to, message);
         if let PeerBody::SnapshotChunk { snapshot, .. } = &message.body
             && self
                 .raft(slot)
                 .is_some_and(|raft| raft.log_start().index > snapshot.meta.index)
         {
-            self.counters.hit(Reached::CutBeyondSnapshot);
+            self.counters.hit(Reached::CompactedBeyondSnapshot);
         }
         let Some(target) = self
             .slots
             .iter()
             .position(|other| contact.address.starts_with(&format!("{}:", other.name)))
         else {
-            panic!("{} sends to an unknown address {contact:?}", place.name)
+            panic!("{} sends to an unknown address {contact:?}", node.name)
         };
         let bytes: Bytes = encode_message(message);
-        let own = place.contact();
-        let life = place.life;
+        let own = node.contact();
+        let incarnation = node.incarnation;
         let (network, counters) = (&mut self.network, &mut self.counters);
-        let arrivals = network.arrivals(slot, target, now, &mut self.rng, |odd| {
-            counters.hit(match odd {
-                Odd::Lost => Reached::MessageLost,
-                Odd::Twice => Reached::MessageTwice,
-                Odd::Late => Reached::MessageLate,
+        let arrivals = network.arrivals(slot, target, now, &mut self.rng, |fault| {
+            counters.hit(match fault {
+                MessageFault::Lost => Reached::MessageLost,
+                MessageFault::Duplicated => Reached::MessageTwice,
+                MessageFault::Reordered => Reached::MessageLate,
             });
         });
         let there = self.slots[target].process.is_some() && self.slots[target].identity == Some(to);
         if (!there || arrivals.is_empty()) && self.rng.u8(..8) == 0 {
-            self.queue
-                .after(ms(5), Event::Unreachable { slot, life, to });
+            self.queue.after(
+                ms(5),
+                Event::Unreachable {
+                    slot,
+                    incarnation,
+                    to,
+                },
+            );
         }
         for time in arrivals {
             let (contact, bytes) = (own.clone(), bytes.clone());
@@ -222,7 +234,7 @@ impl World {
     }
 
     fn enqueue(&mut self, slot: usize, task: Task) {
-        let number = self.mark();
+        let number = self.next_id();
         if let Task::Apply(entries) = &task {
             self.attempts.commit(entries);
         }
@@ -238,7 +250,7 @@ impl World {
     }
 
     fn next_state_task(&mut self, slot: usize) {
-        let number = self.mark();
+        let number = self.next_id();
         let Some(process) = &mut self.slots[slot].process else {
             return;
         };
@@ -265,12 +277,19 @@ impl World {
             _ => 1500,
         };
         let delay = self.rng.u64(50..longest);
-        let life = self.slots[slot].life;
-        self.queue.after(delay, Event::TaskDue { slot, life, task });
+        let incarnation = self.slots[slot].incarnation;
+        self.queue.after(
+            delay,
+            Event::TaskDue {
+                slot,
+                incarnation,
+                task,
+            },
+        );
     }
 
-    pub(super) fn task_due(&mut self, slot: usize, life: u64, number: u64) {
-        if !self.lives(slot, life) {
+    pub(super) fn task_due(&mut self, slot: usize, incarnation: u64, number: u64) {
+        if !self.is_running(slot, incarnation) {
             return;
         }
         let until = self.slots[slot].paused_until;
@@ -279,14 +298,21 @@ impl World {
                 until,
                 Event::TaskDue {
                     slot,
-                    life,
+                    incarnation,
                     task: number,
                 },
             );
         }
         if self.slots[slot].is_frozen(self.now(), false) {
             let task = number;
-            return self.queue.after(THAW, Event::TaskDue { slot, life, task });
+            return self.queue.after(
+                STALL_POLL_INTERVAL,
+                Event::TaskDue {
+                    slot,
+                    incarnation,
+                    task,
+                },
+            );
         }
         let Some(process) = &mut self.slots[slot].process else {
             return;
@@ -309,7 +335,7 @@ impl World {
         let result = self.slots[slot].run(task, &self.machine, None);
         self.note_applied();
         self.note_result(slot, &result);
-        self.give(
+        self.push_input(
             slot,
             Input::Done {
                 group: GROUP,
@@ -338,19 +364,19 @@ impl World {
 
     fn note_applied(&mut self) {
         for applied in self.machine.take() {
-            self.order.apply(applied, self.protocol.committed());
+            self.model.apply(applied, self.safety.committed());
         }
     }
 
     fn note_result(&mut self, slot: usize, result: &TaskResult) {
         match result {
-            TaskResult::Applied { outcomes, .. } => self.order.outcomes(outcomes),
+            TaskResult::Applied { outcomes, .. } => self.model.outcomes(outcomes),
             TaskResult::SnapshotTaken(_) => self.counters.hit(Reached::SnapshotTaken),
             TaskResult::Installed { meta, .. } => {
                 self.counters.hit(Reached::SnapshotInstalled);
                 self.count_install(slot, meta);
                 if let Some(id) = self.slots[slot].identity {
-                    self.protocol.installed(id, meta.index);
+                    self.safety.installed(id, meta.index);
                 }
             }
             TaskResult::Fatal(why) => {
@@ -369,9 +395,9 @@ impl World {
         let id = raft.id();
         let mut asked = self.tickets.iter().filter(|(_, asked)| asked.slot == slot);
         let waits = asked.any(|(ticket, _)| {
-            let mut places = self.attempts.places(*ticket).iter();
+            let mut places = self.attempts.positions(*ticket).iter();
             places.any(|(index, term)| {
-                *index <= meta.index && self.protocol.leader_of(*term) == Some(id)
+                *index <= meta.index && self.safety.leader_of(*term) == Some(id)
             })
         });
         if keeps {
@@ -389,17 +415,17 @@ impl World {
         };
         let name = &self.slots[slot].name;
         self.trace.event(now, &[5, slot as u64, ticket], || {
-            format!("{name} answers {:?} with {reply:?}", asked.asker)
+            format!("{name} answers {:?} with {reply:?}", asked.requester)
         });
         if let Reply::Refused(_) = reply {
             self.attempts.refuse(ticket);
         }
-        match asked.asker {
-            Asker::Client { client, op, since } => {
-                self.client_hears(client, ticket, slot, &op, since, reply)
+        match asked.requester {
+            Requester::Client { client, op, since } => {
+                self.on_client_reply(client, ticket, slot, &op, since, reply)
             }
-            Asker::Admin => self.admin_hears(ticket, reply),
-            Asker::Nemesis => self.nemesis_hears(reply),
+            Requester::Admin => self.on_admin_reply(ticket, reply),
+            Requester::Nemesis => self.on_nemesis_reply(reply),
         }
     }
 }
@@ -420,7 +446,7 @@ fn vote_in(message: &PeerMessage, from: MemberId, to: MemberId) -> Option<(Term,
 }
 
 /// Whether the message makes a promise that a damaged member must not make.
-fn commits(message: &PeerMessage) -> bool {
+fn makes_promise(message: &PeerMessage) -> bool {
     let PeerBody::Raft(message) = &message.body else {
         return false;
     };

@@ -15,27 +15,27 @@
 
 mod admin;
 mod attempts;
+mod check_quorum;
 mod counters;
 mod effects;
-mod ending;
-mod grey;
-mod hearing;
-mod mirror;
+mod gray_failure;
+mod liveness;
 mod nemesis;
 mod oracle;
+mod partial_partition;
 mod process;
 mod raft_cluster;
 mod runs;
-mod standoff;
 mod swarm;
 #[cfg(test)]
 mod tests;
+mod wal_model;
 mod world;
 
 use quorate_group_core::GroupId;
 
 pub use counters::{Counters, Reached};
-use raft_cluster::{Client, NotedMachine, Op, Order};
+use raft_cluster::{Client, KvModel, Op, RecordingMachine};
 
 /// The Raft group simulation.
 #[derive(Debug)]

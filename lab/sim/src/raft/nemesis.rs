@@ -11,7 +11,7 @@ use quorate_store::FileSystem;
 use super::counters::Reached;
 use super::process::Slot;
 use super::swarm::MAX_MEMBERS;
-use super::world::{Asker, Event, Phase, World};
+use super::world::{Event, Phase, Requester, World};
 use crate::queue::{Time, ms};
 
 /// The fault injector's state.
@@ -36,9 +36,9 @@ impl World {
         if self.phase != Phase::Faults {
             return;
         }
-        let pause = self.rng.u64(..2 * self.swarm.fault_every);
+        let pause = self.rng.u64(..2 * self.swarm.fault_interval);
         self.queue.after(pause, Event::Fault);
-        if self.swarm.frozen_disks && self.later.u8(..10) == 0 {
+        if self.swarm.frozen_disks && self.aux_rng.u8(..10) == 0 {
             self.freeze();
         }
         let slot = if self.rng.u8(..3) == 0 {
@@ -60,7 +60,7 @@ impl World {
             10 if self.swarm.membership => self.change_wanted(),
             11 if self.swarm.transfers => self.transfer(slot),
             12 if self.swarm.skew => self.jump_clock(slot),
-            13 => self.minor(slot),
+            13 => self.minor_fault(slot),
             // Let writes pile up behind a slow sync, then cut the power.
             14 if self.swarm.crashes && self.swarm.power_losses => {
                 self.slots[slot].slow_until = self.now() + ms(200);
@@ -72,12 +72,7 @@ impl World {
 
     fn crash(&mut self, slot: usize) {
         // Half of the time, pick a member with a write in flight, so that it can be torn.
-        let writes = |place: &Slot| {
-            place
-                .process
-                .as_ref()
-                .is_some_and(|process| process.syncing)
-        };
+        let writes = |node: &Slot| node.process.as_ref().is_some_and(|process| process.syncing);
         let busy = self
             .slots
             .iter()
@@ -130,11 +125,11 @@ impl World {
             side.insert(leader);
         }
         self.network.split(&side, true);
-        if self.swarm.membership && self.swarm.impatient && self.rng.bool() {
+        if self.swarm.membership && self.swarm.overlapping_changes && self.rng.bool() {
             // Change the membership during the partition, so that the change reaches only part of the group.
             self.change_wanted();
         }
-        self.mend_later();
+        self.restore_links_later();
     }
 
     fn cut_one_way(&mut self, slot: usize) {
@@ -152,12 +147,12 @@ impl World {
                 }
             }
         }
-        self.mend_later();
+        self.restore_links_later();
     }
 
-    fn mend_later(&mut self) {
+    fn restore_links_later(&mut self) {
         let pause = ms(self.rng.u64(20..700));
-        self.queue.after(pause, Event::Mend);
+        self.queue.after(pause, Event::RestoreLinks);
     }
 
     fn pause(&mut self, slot: usize) {
@@ -172,16 +167,16 @@ impl World {
         if self.slots[slot].jump(Duration::from_millis(by)) {
             self.counters.hit(Reached::ClockJumped);
             self.nemesis.jumps.push(now);
-            self.poke(slot, now);
+            self.schedule_wake(slot, now);
         }
     }
 
     fn freeze(&mut self) {
         self.counters.hit(Reached::FrozenDisk);
-        let leader = self.leader().filter(|_| self.later.bool());
-        let slot = leader.unwrap_or_else(|| self.later.usize(..MAX_MEMBERS));
-        let until = self.now() + ms(self.later.u64(50..1000));
-        self.slots[slot].frozen = (until, self.later.bool());
+        let leader = self.leader().filter(|_| self.aux_rng.bool());
+        let slot = leader.unwrap_or_else(|| self.aux_rng.usize(..MAX_MEMBERS));
+        let until = self.now() + ms(self.aux_rng.u64(50..1000));
+        self.slots[slot].frozen = (until, self.aux_rng.bool());
     }
 
     fn fail_next_sync(&mut self, slot: usize) {
@@ -196,21 +191,21 @@ impl World {
         let to = self.slots[self.rng.usize(..MAX_MEMBERS)]
             .identity
             .filter(|_| self.rng.bool());
-        self.ask(slot, Asker::Nemesis, Request::Transfer { to });
+        self.send_request(slot, Requester::Nemesis, Request::Transfer { to });
     }
 
-    fn minor(&mut self, slot: usize) {
+    fn minor_fault(&mut self, slot: usize) {
         if self.slots[slot].process.is_none() {
             return;
         }
         if self.swarm.full_disks && self.rng.bool() {
             let full = self.nemesis.read_only.insert(slot) || !self.nemesis.read_only.remove(&slot);
-            return self.give(slot, Input::ReadOnly(full));
+            return self.push_input(slot, Input::ReadOnly(full));
         }
-        self.ask(slot, Asker::Nemesis, Request::Snapshot);
+        self.send_request(slot, Requester::Nemesis, Request::Snapshot);
     }
 
-    pub(super) fn nemesis_hears(&mut self, reply: Reply) {
+    pub(super) fn on_nemesis_reply(&mut self, reply: Reply) {
         match reply {
             Reply::Transferred(true) => self.counters.hit(Reached::Transferred),
             Reply::Transferred(false) | Reply::Refused(_) => {
@@ -242,7 +237,7 @@ impl World {
             if self.rng.bool() {
                 return self.slots[slot].wipe();
             }
-            let forgotten = self.slots[slot].forget();
+            let forgotten = self.slots[slot].wipe_except_identity();
             assert!(forgotten.is_ok(), "{forgotten:?}");
             return;
         }
@@ -291,7 +286,7 @@ impl World {
                 !configuration.is_voter(other.id())
                     || other.configuration_index() == raft.configuration_index()
             });
-        let all_up = self.slots.iter().all(|place| place.process.is_some());
+        let all_up = self.slots.iter().all(|node| node.process.is_some());
         let member = self.slots[slot]
             .identity
             .is_some_and(|id| configuration.is_voter(id));
@@ -299,18 +294,18 @@ impl World {
     }
 
     /// Clears all temporary faults and restarts stopped members.
-    pub(super) fn mend_members(&mut self) {
+    pub(super) fn clear_member_faults(&mut self) {
         for slot in 0..self.slots.len() {
-            let place = &mut self.slots[slot];
-            place.slow_until = 0;
-            place.frozen = (0, false);
-            place.tears = false;
-            place.paused_until = 0;
-            place.sync_fails = false;
-            place.disk.fail_syncs(0);
-            place.disk.fail_after(None);
+            let node = &mut self.slots[slot];
+            node.slow_until = 0;
+            node.frozen = (0, false);
+            node.tears = false;
+            node.paused_until = 0;
+            node.sync_fails = false;
+            node.disk.fail_syncs(0);
+            node.disk.fail_after(None);
             self.queue.after(ms(1), Event::Start { slot });
-            self.give(slot, Input::ReadOnly(false));
+            self.push_input(slot, Input::ReadOnly(false));
         }
         self.nemesis.read_only.clear();
     }

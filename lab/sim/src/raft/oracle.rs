@@ -11,7 +11,7 @@ use crate::trace::fingerprint;
 
 /// The Raft safety checker. Holds the history of all members across restarts.
 #[derive(Debug, Default)]
-pub struct Protocol {
+pub struct SafetyChecker {
     leaders: BTreeMap<Term, MemberId>,
     votes: BTreeMap<(Term, MemberId), MemberId>,
     /// The content hash and previous term of every entry that was ever in a log.
@@ -39,7 +39,7 @@ struct Seen {
     configuration_index: Index,
 }
 
-impl Protocol {
+impl SafetyChecker {
     /// The leader of `term`.
     pub fn leader_of(&self, term: Term) -> Option<MemberId> {
         self.leaders.get(&term).copied()
@@ -88,22 +88,23 @@ impl Protocol {
     /// Log matching: entries with the same index and term are equal, and so by induction are their prefixes.
     fn entry(&mut self, entry: &Entry, before: Option<Term>) {
         let content = content(&entry.payload);
-        let place = (entry.index, entry.term);
-        let Some(before) = before.or_else(|| self.entries.get(&place).map(|(_, before)| *before))
+        let position = (entry.index, entry.term);
+        let Some(before) =
+            before.or_else(|| self.entries.get(&position).map(|(_, before)| *before))
         else {
             return;
         };
-        let known = *self.entries.entry(place).or_insert((content, before));
+        let known = *self.entries.entry(position).or_insert((content, before));
         assert!(
             known == (content, before),
-            "log matching: two entries at {place:?}"
+            "log matching: two entries at {position:?}"
         );
     }
 
     /// Records that a member's entries are durable.
     pub fn durable(&mut self, member: MemberId, entries: &[(Index, Term)]) {
-        for place in entries {
-            self.holders.entry(*place).or_default().insert(member);
+        for position in entries {
+            self.holders.entry(*position).or_default().insert(member);
         }
     }
 
@@ -361,10 +362,10 @@ fn check_bound(raft: &Raft, before: &Seen, counters: &mut Counters) {
 }
 
 /// Whether the members that match the predicate form a majority in each voter set.
-pub fn is_quorum(configuration: &Configuration, is_such: impl Fn(&MemberId) -> bool) -> bool {
+pub fn is_quorum(configuration: &Configuration, predicate: impl Fn(&MemberId) -> bool) -> bool {
     let halves = [&configuration.voters, &configuration.outgoing];
     let mut halves = halves.into_iter().filter(|half| !half.is_empty());
-    halves.all(|half| half.iter().filter(|id| is_such(id)).count() > half.len() / 2)
+    halves.all(|half| half.iter().filter(|id| predicate(id)).count() > half.len() / 2)
 }
 
 fn content(payload: &Payload) -> u64 {

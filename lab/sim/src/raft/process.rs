@@ -18,10 +18,10 @@ use quorate_store::{
     Batch, Disk, FileSystem, MapStore, MemFs, Read, StateError, StateStore, TornTail,
 };
 
-use super::NotedMachine;
-use super::hearing::Hearing;
-use super::mirror::Mirror;
+use super::RecordingMachine;
+use super::check_quorum::QuorumChecker;
 use super::swarm::Swarm;
+use super::wal_model::WalModel;
 use super::{CLUSTER, GROUP};
 use crate::queue::Time;
 
@@ -29,7 +29,7 @@ use crate::queue::Time;
 pub const ELECTION_MS: u64 = 150;
 const HEARTBEAT_MS: u64 = 50;
 /// The stall threshold in milliseconds.
-pub const STILL_MS: u64 = 300;
+pub const STALL_MS: u64 = 300;
 
 /// The range of skewed clock speeds, in thousandths of simulated time.
 pub const CLOCK_SPEEDS: Range<u64> = 930..1070;
@@ -50,9 +50,9 @@ pub struct Slot {
     /// The identity on the volume, once a process has started on it.
     pub identity: Option<MemberId>,
     /// The reference model of its WAL.
-    pub mirror: Mirror,
+    pub wal_model: WalModel,
     /// How often it was started.
-    pub life: u64,
+    pub incarnation: u64,
     /// The process, while there is one.
     pub process: Option<Process>,
     /// Its clock's speed, in thousandths of the simulation's.
@@ -78,7 +78,7 @@ pub struct Process {
     /// Its log; `None` when it is damaged.
     pub log: Option<LogWriter>,
     /// Verifies check quorum.
-    pub hearing: Hearing,
+    pub quorum_checker: QuorumChecker,
     /// Inputs not yet processed.
     pub inbox: Vec<Input>,
     /// When it will run next.
@@ -108,7 +108,7 @@ pub struct Started {
     /// The torn tail that was truncated.
     pub torn: Option<TornTail>,
     /// The old data was quarantined and a new identity generated.
-    pub stood_aside: bool,
+    pub quarantined: bool,
 }
 
 impl Slot {
@@ -120,8 +120,8 @@ impl Slot {
             disk: MemFs::default(),
             store: MapStore::default(),
             identity: None,
-            mirror: Mirror::default(),
-            life: 0,
+            wal_model: WalModel::default(),
+            incarnation: 0,
             process: None,
             speed,
             paused_until: 0,
@@ -146,12 +146,12 @@ impl Slot {
         self.disk = MemFs::default();
         self.store = MapStore::default();
         self.identity = None;
-        self.mirror = Mirror::default();
+        self.wal_model = WalModel::default();
         self.damaged = false;
     }
 
     /// Deletes everything on the volume except the identity.
-    pub fn forget(&mut self) -> std::io::Result<()> {
+    pub fn wipe_except_identity(&mut self) -> std::io::Result<()> {
         for name in self.disk.list(Path::new(""))? {
             if name != "identity" {
                 self.disk.remove_dir_all(Path::new(&name))?;
@@ -165,15 +165,15 @@ impl Slot {
 
     /// Starts the process from the volume. Fails on an I/O error.
     pub fn start(&mut self, now: Time, swarm: &Swarm, rng: &mut Rng) -> Result<Started, String> {
-        self.life += 1;
+        self.incarnation += 1;
         let disk: Disk = Arc::new(self.disk.clone());
-        let drawn = MemberId(rng.u64(1..));
-        let identity = open_identity(&disk, CLUSTER, &self.name, drawn, &[])
+        let new_id = MemberId(rng.u64(1..));
+        let identity = open_identity(&disk, CLUSTER, &self.name, new_id, &[])
             .map_err(|error| error.to_string())?;
         if identity.fresh {
             // In production, the store's files move with the quarantined data.
             self.store = MapStore::default();
-            self.mirror = Mirror::default();
+            self.wal_model = WalModel::default();
         }
         if identity.damage.is_none() {
             self.identity = Some(identity.id);
@@ -185,7 +185,7 @@ impl Slot {
         self.process = Some(Process {
             groups: recovered.groups,
             log: recovered.log,
-            hearing: Hearing::default(),
+            quorum_checker: QuorumChecker::default(),
             inbox: Vec::new(),
             wake_at: None,
             to_write: Vec::new(),
@@ -200,7 +200,7 @@ impl Slot {
         });
         Ok(Started {
             torn: recovered.torn,
-            stood_aside: identity.set_aside.is_some(),
+            quarantined: identity.quarantined.is_some(),
         })
     }
 
@@ -218,9 +218,9 @@ impl Slot {
             keep_entries: swarm.keep_entries * if self.keeps_more { 10 } else { 1 },
             chunk_bytes: swarm.chunk_bytes,
             segment_bytes: swarm.segment_bytes,
-            still_after: Duration::from_millis(STILL_MS),
-            slow_after: Duration::from_millis(600),
-            hand_over_every: Duration::from_millis(1000),
+            stall_threshold: Duration::from_millis(STALL_MS),
+            slow_threshold: Duration::from_millis(600),
+            min_transfer_interval: Duration::from_millis(1000),
             ..Config::new(self.contact(), seed)
         }
     }
@@ -252,7 +252,7 @@ impl Slot {
     }
 
     /// Whether the torn tail was zeroed. Leftover frames would become valid again behind a frame of the same length.
-    pub fn is_cut(&self, torn: &TornTail) -> bool {
+    pub fn is_tail_zeroed(&self, torn: &TornTail) -> bool {
         let path = format!("log/{:020}.log", torn.at.segment);
         let mut rest = vec![0; torn.bytes as usize];
         let file = self.disk.open(Path::new(&path));
@@ -267,7 +267,7 @@ impl Slot {
     }
 
     /// Runs a task, and interrupts it after `budget` operations if given.
-    pub fn run(&self, task: Task, machine: &NotedMachine, budget: Option<u64>) -> TaskResult {
+    pub fn run(&self, task: Task, machine: &RecordingMachine, budget: Option<u64>) -> TaskResult {
         let disk: Disk = Arc::new(self.disk.clone());
         let store = Interrupted {
             store: &self.store,

@@ -3,8 +3,8 @@
 
 use fastrand::Rng;
 
-use super::grey::Grey;
-use crate::network::Odds;
+use super::gray_failure::GrayFailure;
+use crate::network::FaultRates;
 use crate::queue::{Time, ms};
 
 /// The maximum group size.
@@ -23,17 +23,17 @@ pub struct Swarm {
     /// How long faults last.
     pub faults_for: Time,
     /// The mean time between two faults.
-    pub fault_every: Time,
+    pub fault_interval: Time,
     /// The mean time that a client waits between two requests.
-    pub think: Time,
+    pub think_time: Time,
     /// Message fault rates.
-    pub network: Odds,
+    pub network: FaultRates,
     /// The network is partitioned.
     pub partitions: bool,
     /// Links are also cut in one direction only.
     pub one_way: bool,
     /// A long partial partition follows the other faults.
-    pub standoff: bool,
+    pub partial_partition: bool,
     /// Processes die and start again.
     pub crashes: bool,
     /// Machines lose power too, so unsynced data is lost or torn.
@@ -53,7 +53,7 @@ pub struct Swarm {
     /// The wanted members change.
     pub membership: bool,
     /// The administrator requests a change before the last one has finished. The leader must refuse.
-    pub impatient: bool,
+    pub overlapping_changes: bool,
     /// Leadership transfers are requested.
     pub transfers: bool,
     /// Disks run full.
@@ -63,7 +63,7 @@ pub struct Swarm {
     /// Sessions have short lifetimes, so that they expire.
     pub short_sessions: bool,
     /// The gray failure that follows the other faults.
-    pub grey: Option<Grey>,
+    pub gray_failure: Option<GrayFailure>,
     /// Applied entries that stay in the log: few make snapshots frequent.
     pub keep_entries: u64,
     /// The log is compacted after this many entries.
@@ -86,47 +86,51 @@ pub struct Swarm {
 
 impl Swarm {
     /// Draws a configuration. Newer fault types draw from `aux_rng`.
-    pub fn draw(rng: &mut Rng, later: &mut Rng) -> Self {
+    pub fn draw(rng: &mut Rng, aux_rng: &mut Rng) -> Self {
         let mut network = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
         let (lose, repeat, delay) = (network(100), network(100), network(60));
         let power_losses = rng.bool();
-        let standoff = rng.u8(..8) == 0;
+        let partial_partition = rng.u8(..8) == 0;
         let faults_for = ms(rng.u64(1200..2600));
         Swarm {
             members: MEMBERS[rng.usize(..MEMBERS.len())],
             clients: rng.usize(2..=4),
-            faults_for: if standoff { faults_for / 2 } else { faults_for },
-            fault_every: ms(rng.u64(40..200)),
-            think: ms(rng.u64(2..25)),
-            network: Odds {
-                lose,
-                repeat,
+            faults_for: if partial_partition {
+                faults_for / 2
+            } else {
+                faults_for
+            },
+            fault_interval: ms(rng.u64(40..200)),
+            think_time: ms(rng.u64(2..25)),
+            network: FaultRates {
+                loss: lose,
+                duplicate: repeat,
                 delay,
             },
             partitions: rng.bool(),
             one_way: rng.bool(),
-            standoff,
+            partial_partition,
             crashes: rng.u8(..3) > 0,
             power_losses,
             outages: rng.u8(..3) == 0,
             pauses: rng.bool(),
             slow_disks: rng.bool(),
-            frozen_disks: later.u8(..3) == 0,
+            frozen_disks: aux_rng.u8(..3) == 0,
             failing_syncs: rng.u8(..3) == 0,
             damage: rng.bool(),
             membership: rng.bool(),
-            impatient: rng.u8(..3) == 0,
+            overlapping_changes: rng.u8(..3) == 0,
             transfers: rng.bool(),
             full_disks: rng.u8(..4) == 0,
             skew: rng.bool(),
             short_sessions: rng.u8(..3) == 0,
-            grey: Grey::draw(later),
+            gray_failure: GrayFailure::draw(aux_rng),
             keep_entries: rng.u64(1..20),
             compact_after_entries: rng.u64(5..60),
             compact_after_bytes: if rng.u8(..4) == 0 { 512 } else { 1 << 20 },
             slow_installs: rng.u8(..4) == 0,
             // Keep requests pending on a member throughout a long partition.
-            request_timeout_ms: if standoff { 4000 } else { 600 },
+            request_timeout_ms: if partial_partition { 4000 } else { 600 },
             even_values: rng.bool(),
             pending_bytes: 1 << rng.u32(8..16),
             segment_bytes: 1 << rng.u32(10..15),

@@ -50,6 +50,6 @@ fn an_easy_planted_bug_is_found() {
         .find(|bug| bug.name == "AckBeforeSync")
         .unwrap();
     let run = |seed| bug.with(|| run_seed::<Raft>(seed, false)).map(drop);
-    let (found, _) = crate::each(0..50, 2, &run);
+    let (found, _) = crate::for_each_seed(0..50, 2, &run);
     assert!(found.is_some());
 }

@@ -10,13 +10,13 @@ use quorate_raft::{Contact, MemberId, Ticket};
 use super::admin::Admin;
 use super::attempts::Attempts;
 use super::counters::{Counters, Reached};
-use super::grey::Patient;
+use super::gray_failure::ActiveGrayFailure;
 use super::nemesis::Nemesis;
-use super::oracle::Protocol;
+use super::oracle::SafetyChecker;
+use super::partial_partition::PartialPartition;
 use super::process::{CLOCK_SPEEDS, Slot};
-use super::standoff::Standoff;
 use super::swarm::{MAX_MEMBERS, Swarm};
-use super::{Client, GROUP, NotedMachine, Op, Order};
+use super::{Client, GROUP, KvModel, Op, RecordingMachine};
 use crate::network::Network;
 use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
@@ -30,7 +30,7 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
         let Some(event) = world.queue.next() else {
             panic!("liveness: nothing will ever happen again")
         };
-        world.take(event);
+        world.handle_event(event);
     }
     Outcome {
         counters: world.counters,
@@ -43,7 +43,7 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
 #[derive(Debug)]
 pub(super) enum Event {
     /// A member runs.
-    Wake { slot: usize, life: u64 },
+    Wake { slot: usize, incarnation: u64 },
     /// A message arrives.
     Deliver {
         from: MemberId,
@@ -55,13 +55,17 @@ pub(super) enum Event {
     /// A member learns that it cannot reach another.
     Unreachable {
         slot: usize,
-        life: u64,
+        incarnation: u64,
         to: MemberId,
     },
     /// A sync ends.
-    Synced { slot: usize, life: u64 },
+    Synced { slot: usize, incarnation: u64 },
     /// A task is done.
-    TaskDue { slot: usize, life: u64, task: u64 },
+    TaskDue {
+        slot: usize,
+        incarnation: u64,
+        task: u64,
+    },
     /// A member starts.
     Start { slot: usize },
     /// A member crashes and restarts soon after.
@@ -69,24 +73,24 @@ pub(super) enum Event {
     /// A client starts or retries an operation.
     Client { client: usize },
     /// A client times out, or its connection broke.
-    GiveUp { client: usize, ticket: Ticket },
+    ClientTimeout { client: usize, ticket: Ticket },
     /// The administrator checks the group.
     Admin,
     /// A fault happens.
     Fault,
     /// All cut links are restored.
-    Mend,
+    RestoreLinks,
     /// Faults end.
     EndOfFaults,
     /// The next step of the partial partition phase.
-    Standoff,
+    PartialPartition,
     /// The next liveness check.
     Check,
 }
 
 /// The sender of a request.
 #[derive(Clone, Debug)]
-pub(super) enum Asker {
+pub(super) enum Requester {
     Client { client: usize, op: Op, since: Time },
     Admin,
     Nemesis,
@@ -94,10 +98,10 @@ pub(super) enum Asker {
 
 /// A request pending at a member.
 #[derive(Clone, Debug)]
-pub(super) struct Asked {
-    pub asker: Asker,
+pub(super) struct PendingRequest {
+    pub requester: Requester,
     pub slot: usize,
-    pub life: u64,
+    pub incarnation: u64,
 }
 
 /// The phase of the simulation.
@@ -106,11 +110,11 @@ pub(super) enum Phase {
     /// Anything may fail.
     Faults,
     /// Links are cut, and nothing else fails.
-    Standoff,
+    PartialPartition,
     /// Faults have ended and clients continue.
     Healing,
     /// A gray failure affects the leader or all members, and nothing else fails.
-    Grey,
+    GrayFailure,
     /// Clients have stopped.
     Draining,
     /// All liveness checks have passed.
@@ -120,7 +124,7 @@ pub(super) enum Phase {
 pub(super) struct World {
     pub rng: Rng,
     /// The generator for newer fault types, separate so that recorded seeds still reproduce their bugs.
-    pub later: Rng,
+    pub aux_rng: Rng,
     pub swarm: Swarm,
     pub queue: Queue<Event>,
     pub network: Network,
@@ -128,16 +132,16 @@ pub(super) struct World {
     pub clients: Vec<Client>,
     pub admin: Admin,
     pub nemesis: Nemesis,
-    pub patient: Option<Patient>,
-    pub standoff: Option<Standoff>,
-    pub protocol: Protocol,
-    pub order: Order,
+    pub gray_failure: Option<ActiveGrayFailure>,
+    pub partial_partition: Option<PartialPartition>,
+    pub safety: SafetyChecker,
+    pub model: KvModel,
     pub attempts: Attempts,
-    pub machine: NotedMachine,
+    pub machine: RecordingMachine,
     pub counters: Counters,
     pub trace: Trace,
-    pub tickets: BTreeMap<Ticket, Asked>,
-    pub next_mark: u64,
+    pub tickets: BTreeMap<Ticket, PendingRequest>,
+    pub last_id: u64,
     pub phase: Phase,
     pub phase_since: Time,
 }
@@ -145,8 +149,8 @@ pub(super) struct World {
 impl World {
     fn new(seed: u64, print: bool) -> Self {
         let mut rng = Rng::with_seed(seed);
-        let mut later = Rng::with_seed(!seed);
-        let swarm = Swarm::draw(&mut rng, &mut later);
+        let mut aux_rng = Rng::with_seed(!seed);
+        let swarm = Swarm::draw(&mut rng, &mut aux_rng);
         let slots = (0..MAX_MEMBERS).map(|number| {
             let speed = if swarm.skew {
                 rng.u64(CLOCK_SPEEDS)
@@ -161,23 +165,23 @@ impl World {
             clients: (0..swarm.clients).map(Client::new).collect(),
             admin: Admin::new(swarm.members),
             nemesis: Nemesis::default(),
-            patient: None,
-            standoff: None,
-            protocol: Protocol::default(),
-            order: Order::default(),
+            gray_failure: None,
+            partial_partition: None,
+            safety: SafetyChecker::default(),
+            model: KvModel::default(),
             attempts: Attempts::default(),
-            machine: NotedMachine::default(),
+            machine: RecordingMachine::default(),
             counters: Counters::default(),
             trace: Trace::new(print),
             tickets: BTreeMap::new(),
-            next_mark: 1,
+            last_id: 1,
             phase: Phase::Faults,
             phase_since: 0,
             queue: Queue::default(),
             slots,
             swarm,
             rng,
-            later,
+            aux_rng,
         }
     }
 
@@ -201,14 +205,14 @@ impl World {
         self.queue.now()
     }
 
-    pub fn mark(&mut self) -> u64 {
-        self.next_mark += 1;
-        self.next_mark
+    pub fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
     }
 
-    fn take(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         match event {
-            Event::Wake { slot, life } => self.wake(slot, life),
+            Event::Wake { slot, incarnation } => self.wake(slot, incarnation),
             Event::Deliver {
                 from,
                 contact,
@@ -216,31 +220,39 @@ impl World {
                 slot,
                 bytes,
             } => self.deliver(from, contact, to, slot, bytes),
-            Event::Unreachable { slot, life, to } => {
-                if self.lives(slot, life) {
-                    self.give(slot, Input::Unreachable(to));
+            Event::Unreachable {
+                slot,
+                incarnation,
+                to,
+            } => {
+                if self.is_running(slot, incarnation) {
+                    self.push_input(slot, Input::Unreachable(to));
                 }
             }
-            Event::Synced { slot, life } => self.synced(slot, life),
-            Event::TaskDue { slot, life, task } => self.task_due(slot, life, task),
+            Event::Synced { slot, incarnation } => self.synced(slot, incarnation),
+            Event::TaskDue {
+                slot,
+                incarnation,
+                task,
+            } => self.task_due(slot, incarnation, task),
             Event::Start { slot } => self.start(slot),
             Event::Crash { slot, power_loss } => self.crash_now(slot, power_loss),
-            Event::Client { client } => self.client_acts(client),
-            Event::GiveUp { client, ticket } => self.client_gives_up(client, ticket),
+            Event::Client { client } => self.client_step(client),
+            Event::ClientTimeout { client, ticket } => self.on_client_timeout(client, ticket),
             Event::Admin => self.administrate(),
             Event::Fault => self.fault(),
-            Event::Mend if self.phase == Phase::Standoff => {}
-            Event::Mend => self.network.mend(),
-            Event::EndOfFaults if self.swarm.standoff => self.begin_standoff(),
+            Event::RestoreLinks if self.phase == Phase::PartialPartition => {}
+            Event::RestoreLinks => self.network.restore_links(),
+            Event::EndOfFaults if self.swarm.partial_partition => self.begin_partial_partition(),
             Event::EndOfFaults => self.end_faults(),
-            Event::Standoff => self.stand_off(),
+            Event::PartialPartition => self.step_partial_partition(),
             Event::Check => self.check(),
         }
     }
 
     /// Whether the process of that incarnation is still running.
-    pub fn lives(&self, slot: usize, life: u64) -> bool {
-        self.slots[slot].life == life && self.slots[slot].process.is_some()
+    pub fn is_running(&self, slot: usize, incarnation: u64) -> bool {
+        self.slots[slot].incarnation == incarnation && self.slots[slot].process.is_some()
     }
 
     fn start(&mut self, slot: usize) {
@@ -252,13 +264,13 @@ impl World {
             Ok(started) => started,
             Err(why) => return self.start_failed(slot, &why),
         };
-        let place = &self.slots[slot];
-        let identity = place.identity.map_or(0, |id| id.0);
+        let node = &self.slots[slot];
+        let identity = node.identity.map_or(0, |id| id.0);
         self.trace
-            .event(now, &[1, slot as u64, identity, place.life], || {
+            .event(now, &[1, slot as u64, identity, node.incarnation], || {
                 format!(
                     "{} starts as {identity:016x}{}",
-                    place.name,
+                    node.name,
                     if started.torn.is_some() {
                         ", torn tail cut"
                     } else {
@@ -266,91 +278,91 @@ impl World {
                     }
                 )
             });
-        if place.life > 1 {
+        if node.incarnation > 1 {
             self.counters.hit(Reached::Restart);
         }
         if let Some(torn) = started.torn {
             self.counters.hit(Reached::TornTail);
-            if torn.whole > 0 {
+            if torn.intact_batches > 0 {
                 self.counters.hit(Reached::TornBefore);
             }
-            let place = &self.slots[slot];
+            let node = &self.slots[slot];
             assert!(
-                place.is_cut(&torn),
+                node.is_tail_zeroed(&torn),
                 "recovery: {} left data behind a torn frame: {torn:?}",
-                place.name
+                node.name
             );
         }
-        if started.stood_aside {
+        if started.quarantined {
             let damaged = self.slots[slot].damaged;
             self.counters.hit(match damaged {
-                true => Reached::SetAside,
-                false => Reached::StoodAside,
+                true => Reached::DamagedQuarantined,
+                false => Reached::RemovedQuarantined,
             });
         }
         self.inspect_start(slot);
-        self.poke(slot, now);
+        self.schedule_wake(slot, now);
     }
 
     /// Handles a failed start, which is only allowed after an injected disk fault.
     fn start_failed(&mut self, slot: usize, why: &str) {
-        let place = &mut self.slots[slot];
+        let node = &mut self.slots[slot];
         assert!(
-            place.sync_fails,
+            node.sync_fails,
             "recovery: {} does not start: {why}",
-            place.name
+            node.name
         );
-        place.sync_fails = false;
-        place.disk.fail_syncs(0);
-        place.disk.kill();
+        node.sync_fails = false;
+        node.disk.fail_syncs(0);
+        node.disk.kill();
         let delay = ms(self.rng.u64(1..50));
         self.queue.after(delay, Event::Start { slot });
     }
 
     /// Checks that a started member has all its durable data or reports damage.
     fn inspect_start(&mut self, slot: usize) {
-        let place = &mut self.slots[slot];
-        let Some(process) = &place.process else {
+        let node = &mut self.slots[slot];
+        let Some(process) = &node.process else {
             return;
         };
         if process.log.is_none() {
             assert!(
-                place.damaged,
+                node.damaged,
                 "recovery: {} reports damage where there is none: {:?}",
-                place.name,
+                node.name,
                 process.groups.reason()
             );
             self.counters.hit(Reached::Damaged);
             return;
         }
-        if place.damaged {
+        if node.damaged {
             // The damage hit padding, or a file that recovery does not read (a snapshot).
-            place.damaged = false;
+            node.damaged = false;
         }
         let raft = process.groups.raft(GROUP);
-        let entries = place.mirror.restart(raft);
-        if let Some(id) = place.identity {
-            self.protocol
+        let entries = node.wal_model.restart(raft);
+        if let Some(id) = node.identity {
+            self.safety
                 .restarted(id, &entries, raft.map_or(0, |raft| raft.log_start().index));
         }
     }
 
     /// Queues an input for a member.
-    pub fn give(&mut self, slot: usize, input: Input) {
+    pub fn push_input(&mut self, slot: usize, input: Input) {
         let now = self.now();
         let Some(process) = &mut self.slots[slot].process else {
             return;
         };
         process.inbox.push(input);
         let pause = self.rng.u64(..300);
-        self.poke(slot, now + pause);
+        self.schedule_wake(slot, now + pause);
     }
 
     /// Schedules a member to run at `time`, unless it is already due earlier.
-    pub fn poke(&mut self, slot: usize, time: Time) {
-        let place = &mut self.slots[slot];
-        let time = time.max(place.paused_until).max(self.queue.now());
-        let Some(process) = &mut place.process else {
+    pub fn schedule_wake(&mut self, slot: usize, time: Time) {
+        let node = &mut self.slots[slot];
+        let time = time.max(node.paused_until).max(self.queue.now());
+        let Some(process) = &mut node.process else {
             return;
         };
         if process.wake_at.is_none_or(|at| time < at) {
@@ -359,21 +371,21 @@ impl World {
                 time,
                 Event::Wake {
                     slot,
-                    life: place.life,
+                    incarnation: node.incarnation,
                 },
             );
         }
     }
 
-    fn wake(&mut self, slot: usize, life: u64) {
+    fn wake(&mut self, slot: usize, incarnation: u64) {
         let now = self.now();
-        if !self.lives(slot, life) {
+        if !self.is_running(slot, incarnation) {
             return;
         }
         let clock = self.slots[slot].clock(now);
-        let place = &mut self.slots[slot];
-        let paused = now < place.paused_until;
-        let Some(process) = &mut place.process else {
+        let node = &mut self.slots[slot];
+        let paused = now < node.paused_until;
+        let Some(process) = &mut node.process else {
             return;
         };
         if process.wake_at != Some(now) {
@@ -381,15 +393,15 @@ impl World {
         }
         process.wake_at = None;
         if paused {
-            let until = place.paused_until;
-            return self.poke(slot, until);
+            let until = node.paused_until;
+            return self.schedule_wake(slot, until);
         }
         let mut effects = Vec::new();
         let inputs = std::mem::take(&mut process.inbox);
         let count = inputs.len();
         for input in inputs {
             if let Input::Peer { from, .. } = &input {
-                process.hearing.hears(*from, clock);
+                process.quorum_checker.on_message(*from, clock);
             }
             process.groups.step(input, clock, &mut effects);
         }
@@ -401,13 +413,18 @@ impl World {
             process.groups.step(Input::Tick, clock, &mut effects);
         }
         process.groups.flush(clock, &mut effects);
-        let name = &place.name;
+        let name = &node.name;
         self.trace.event(
             now,
             &[2, slot as u64, count as u64, effects.len() as u64],
-            || format!("{name} handles {count} inputs, emits {} effects", effects.len()),
+            || {
+                format!(
+                    "{name} handles {count} inputs, emits {} effects",
+                    effects.len()
+                )
+            },
         );
-        self.carry_out(slot, effects);
+        self.handle_effects(slot, effects);
         self.observe(slot);
         self.sleep(slot);
     }
@@ -419,21 +436,23 @@ impl World {
             return;
         };
         if let Some(raft) = process.groups.raft(GROUP).filter(|_| process.log.is_some()) {
-            self.protocol.observe(raft, &mut self.counters);
-            process.hearing.check(raft, clock, &mut self.counters);
+            self.safety.observe(raft, &mut self.counters);
+            process
+                .quorum_checker
+                .check(raft, clock, &mut self.counters);
         }
     }
 
     fn sleep(&mut self, slot: usize) {
         let now = self.now();
-        let place = &self.slots[slot];
-        let Some(process) = &place.process else {
+        let node = &self.slots[slot];
+        let Some(process) = &node.process else {
             return;
         };
         if let Some(deadline) = process.groups.deadline() {
             // A deadline that stays in the past must not stop the simulated time.
-            let time = place.time_of(deadline, now).max(now + 100);
-            self.poke(slot, time);
+            let time = node.time_of(deadline, now).max(now + 100);
+            self.schedule_wake(slot, time);
         }
     }
 
@@ -446,16 +465,16 @@ impl World {
         bytes: Bytes,
     ) {
         let now = self.now();
-        let place = &self.slots[slot];
+        let node = &self.slots[slot];
         // The transport refuses messages for another identity.
-        if place.process.is_none() || place.identity != Some(to) {
+        if node.process.is_none() || node.identity != Some(to) {
             return;
         }
         self.trace
             .event(now, &[3, slot as u64, from.0, fingerprint(&bytes)], || {
                 format!(
                     "{} <- {}: {:?}",
-                    place.name,
+                    node.name,
                     contact.name,
                     decode_message(bytes.clone())
                         .ok()
@@ -463,7 +482,7 @@ impl World {
                 )
             });
         match decode_message(bytes) {
-            Ok(message) => self.give(
+            Ok(message) => self.push_input(
                 slot,
                 Input::Peer {
                     from,
@@ -478,43 +497,44 @@ impl World {
     /// Kills a slot's process. With `power_loss`, unsynced file data is lost too.
     pub fn kill(&mut self, slot: usize, power_loss: bool) {
         let now = self.now();
-        let place = &mut self.slots[slot];
-        if place.process.take().is_none() {
+        let node = &mut self.slots[slot];
+        if node.process.take().is_none() {
             return;
         }
         self.trace
             .event(now, &[4, slot as u64, u64::from(power_loss)], || {
                 format!(
                     "{} dies{}",
-                    place.name,
+                    node.name,
                     if power_loss { " of a power loss" } else { "" }
                 )
             });
         if power_loss {
             self.counters.hit(Reached::PowerLoss);
-            place.disk.crash(&mut self.rng);
-            place.store.crash(&mut self.rng);
+            node.disk.crash(&mut self.rng);
+            node.store.crash(&mut self.rng);
         } else {
             // Memtables die with the process; what was written to files does not.
-            place.disk.kill();
-            place.store.crash(&mut self.rng);
+            node.disk.kill();
+            node.store.crash(&mut self.rng);
         }
-        place.paused_until = 0;
-        place.frozen = (0, false);
-        let life = place.life;
+        node.paused_until = 0;
+        node.frozen = (0, false);
+        let incarnation = node.incarnation;
         let broken: Vec<Ticket> = self
             .tickets
             .iter()
-            .filter(|(_, asked)| asked.slot == slot && asked.life == life)
+            .filter(|(_, asked)| asked.slot == slot && asked.incarnation == incarnation)
             .map(|(at, _)| *at)
             .collect();
         for ticket in broken {
-            if let Some(Asked {
-                asker: Asker::Client { client, .. },
+            if let Some(PendingRequest {
+                requester: Requester::Client { client, .. },
                 ..
             }) = self.tickets.remove(&ticket)
             {
-                self.queue.after(ms(1), Event::GiveUp { client, ticket });
+                self.queue
+                    .after(ms(1), Event::ClientTimeout { client, ticket });
             }
         }
     }

@@ -3,40 +3,40 @@
 
 use std::collections::BTreeMap;
 
-use quorate_rate_limiter_core::ring::{Ring, outlives_its_owner};
-use quorate_rate_limiter_core::{Claim, Finding, OnPartition, Source};
+use quorate_rate_limiter_core::ring::{Ring, is_replicated_key};
+use quorate_rate_limiter_core::{Claim, ClaimResult, OnPartition, Source};
 
 use crate::queue::{Time, ms};
 
 /// Time after a ring change by which all members have read it and handed over.
-const SETTLES: Time = ms(650);
+const SETTLE_TIME: Time = ms(650);
 
 /// The oracle's record of usage across owners.
 #[derive(Debug, Default)]
-pub struct Losses {
+pub struct LossChecker {
     /// The time and cost of each allowed request, by counter.
     taken: BTreeMap<u128, Vec<(Time, u32)>>,
     /// Whether any fault has occurred that can lose usage.
-    may_be: bool,
+    is_loss_possible: bool,
     changed_at: Time,
 }
 
-impl Losses {
+impl LossChecker {
     /// Records such a fault.
-    pub fn may_be(&mut self) {
-        self.may_be = true;
+    pub fn allow_loss(&mut self) {
+        self.is_loss_possible = true;
     }
 
     /// Records a ring change. Counters that are still in flight from the previous change may be lost.
     pub fn changed(&mut self, ring: &Ring, now: Time) {
-        self.may_be |= !ring.is_first() && now < self.changed_at + SETTLES;
+        self.is_loss_possible |= !ring.has_only_grown() && now < self.changed_at + SETTLE_TIME;
         self.changed_at = now;
     }
 
     /// Checks that a result is in doubt only if a loss is possible.
-    pub fn judge_doubt(&self, finding: &Finding) {
+    pub fn check_doubt(&self, result: &ClaimResult) {
         assert!(
-            self.may_be || !matches!(finding.source, Source::Doubt(_)),
+            self.is_loss_possible || !matches!(result.source, Source::InDoubt(_)),
             "doubt: a counter is in doubt although nothing can have been lost"
         );
     }
@@ -45,7 +45,7 @@ impl Losses {
     /// request, and the member count. It is `None` for a request decided from a lease.
     pub fn taken(&mut self, claim: &Claim, owner: Option<(u32, u32)>, length: Time, now: Time) {
         // Replicated counters may lose their last seconds, and are never in doubt.
-        if outlives_its_owner(claim.key) {
+        if is_replicated_key(claim.key) {
             return;
         }
         let taken = self.taken.entry(claim.key).or_default();

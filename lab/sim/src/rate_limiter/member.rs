@@ -2,108 +2,121 @@
 
 use std::time::Duration;
 
-use quorate_rate_limiter_core::gossip::News;
-use quorate_rate_limiter_core::lease::Plea;
-use quorate_rate_limiter_core::ring::{Answer, Message, Notice, Question, Ring};
+use quorate_rate_limiter_core::gossip::GossipMessage;
+use quorate_rate_limiter_core::lease::LeaseRequest;
+use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Message, Notification, Ring};
 use quorate_rate_limiter_core::{
-    Claim, Finding, LOAN_ENDS, OnPartition, Purpose, Sharing, Source, decide_alone,
+    Claim, ClaimResult, DecisionMode, LEASE_EXPIRY, OnPartition, Sharing, Source,
+    decide_local_fallback,
 };
 
-use super::oracle::Carried;
-use super::process::{Place, Request};
+use super::oracle::UsageInFlight;
+use super::process::{Node, Request};
 use super::world::{Event, Frame, World};
 use crate::queue::{Time, ms};
 
 /// How long a member waits for a peer's response, or for a handover.
-pub(super) const PATIENCE: Time = ms(100);
-pub(super) const AGAIN: Time = ms(5);
+pub(super) const REQUEST_TIMEOUT: Time = ms(100);
+pub(super) const RETRY_INTERVAL: Time = ms(5);
 /// How often members gossip and return expired leases.
-const TICK: Time = ms(100);
+const TICK_INTERVAL: Time = ms(100);
 /// How often long-window counters are replicated.
-const COPY: Time = ms(1000);
+const REPLICATION_INTERVAL: Time = ms(1000);
 
 impl World {
     /// Handles a client request at a member.
-    pub(super) fn ask(&mut self, at: usize, life: u64, request: Request) {
-        let time = self.places[at].time(self.now());
-        let Some(process) = self.places[at].process.as_mut() else {
+    pub(super) fn handle_request(&mut self, at: usize, life: u64, request: Request) {
+        let time = self.nodes[at].time(self.now());
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
         let claims = &request.claims;
-        let Some(Claim { root, sharing, .. }) = claims.first().cloned() else {
+        let Some(Claim {
+            shard_key, sharing, ..
+        }) = claims.first().cloned()
+        else {
             return;
         };
         if sharing == Sharing::Gossip {
-            return self.decide_by_hearsay(at, &request);
+            return self.decide_by_gossip(at, &request);
         }
-        if claims.iter().any(|claim| claim.root != root) {
-            return self.decide_together(at, claims);
+        if claims.iter().any(|claim| claim.shard_key != shard_key) {
+            return self.start_two_phase(at, claims);
         }
-        let owner = process.seat.ring().and_then(|ring| ring.owner(root));
+        let owner = process
+            .ownership
+            .ring()
+            .and_then(|ring| ring.owner(shard_key));
         let owner = owner.map(str::to_owned);
         if owner.as_ref() == Some(&process.id().name) {
-            return match self.decide_as_owner(at, claims, Purpose::Decide, None) {
+            return match self.decide_as_owner(at, claims, DecisionMode::Decide, None) {
                 Ok(_) => {}
-                Err(_) => self.ask_again(at, life, request),
+                Err(_) => self.retry(at, life, request),
             };
         }
         let Some(owner) = owner else {
-            self.decide_alone(at, claims, Purpose::Decide);
+            self.fall_back(at, claims, DecisionMode::Decide);
             return;
         };
         if sharing == Sharing::Lease
             && process
-                .purses
-                .spend(claims, Purpose::Decide, time)
+                .leases
+                .spend(claims, DecisionMode::Decide, time)
                 .is_some()
         {
             for claim in claims {
-                let number = process.borrowed.get(&claim.key).copied();
+                let number = process.lease_numbers.get(&claim.key).copied();
                 let number = number.unwrap_or_default();
                 self.counters.add("allowed from a lease");
-                self.oracle.spent(number, claim, self.queue.now());
+                self.oracle.on_lease_spent(number, claim, self.queue.now());
             }
             return;
         }
-        let version = process.seat.ring().map_or(0, |ring| ring.version);
-        let question = Question {
-            number: self.number(at),
+        let version = process.ownership.ring().map_or(0, |ring| ring.version);
+        let forwarded = DecideRequest {
+            number: self.next_request_number(at),
             version,
-            purpose: Purpose::Decide,
+            mode: DecisionMode::Decide,
             claims: claims.clone(),
         };
-        if let Some(process) = self.places[at].process.as_mut() {
-            process.open.insert(question.number, request);
+        if let Some(process) = self.nodes[at].process.as_mut() {
+            process.forwarded.insert(forwarded.number, request);
         }
-        self.send(at, &owner, Frame::Said(question.encode(), Carried::new()));
+        self.send(
+            at,
+            &owner,
+            Frame::Message(forwarded.encode(), UsageInFlight::new()),
+        );
     }
 
     /// Allocates a number for a forwarded request, and schedules its timeout.
-    pub(super) fn number(&mut self, at: usize) -> u64 {
-        self.numbers += 1;
-        let (life, number) = (self.places[at].life, self.numbers);
-        self.queue.after(PATIENCE, Event::Late { at, life, number });
+    pub(super) fn next_request_number(&mut self, at: usize) -> u64 {
+        self.last_request_number += 1;
+        let (life, number) = (self.nodes[at].generation, self.last_request_number);
+        self.queue
+            .after(REQUEST_TIMEOUT, Event::Timeout { at, life, number });
         number
     }
 
-    fn ask_again(&mut self, at: usize, life: u64, request: Request) {
-        if request.begun + PATIENCE < self.now() {
-            self.decide_alone(at, &request.claims, Purpose::Decide);
+    fn retry(&mut self, at: usize, life: u64, request: Request) {
+        if request.begun + REQUEST_TIMEOUT < self.now() {
+            self.fall_back(at, &request.claims, DecisionMode::Decide);
             return;
         }
         self.counters.add("retried during a handover");
-        self.queue.after(AGAIN, Event::Ask { at, life, request });
+        self.queue
+            .after(RETRY_INTERVAL, Event::Request { at, life, request });
     }
 
     /// A forwarded request timed out.
-    pub(super) fn is_late(&mut self, at: usize, number: u64) {
-        let Some(process) = self.places[at].process.as_mut() else {
+    pub(super) fn on_timeout(&mut self, at: usize, number: u64) {
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        if let Some(part) = process.parts.remove(&number) {
-            self.part_alone(at, part);
-        } else if let Some(request) = process.open.remove(&number) {
-            self.decide_alone(at, &request.claims, Purpose::Decide);
+        if let Some(part) = process.forwarded_groups.remove(&number) {
+            self.fall_back_group(at, part);
+        } else if let Some(request) = process.forwarded.remove(&number) {
+            self.fall_back(at, &request.claims, DecisionMode::Decide);
         }
     }
 
@@ -112,20 +125,24 @@ impl World {
         &mut self,
         at: usize,
         claims: &[Claim],
-        purpose: Purpose,
+        mode: DecisionMode,
         asked_by: Option<u64>,
-    ) -> Result<Vec<Finding>, Ring> {
-        let (now, clock) = (self.now(), self.places[at].clock(self.now()));
-        let time = self.places[at].time(now);
-        let Some(process) = self.places[at].process.as_mut() else {
+    ) -> Result<Vec<ClaimResult>, Ring> {
+        let (now, clock) = (self.now(), self.nodes[at].clock(self.now()));
+        let time = self.nodes[at].time(now);
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return Err(Ring::default());
         };
-        let (seat, ring) = (&process.seat, process.seat.ring().cloned());
+        let (seat, ring) = (&process.ownership, process.ownership.ring().cloned());
         let ring = ring.unwrap_or_default();
-        let is_taken_rightly = asked_by.is_none_or(|version| seat.goes_by(version));
-        if !is_taken_rightly || !claims.iter().all(|claim| seat.decides(claim.root, clock)) {
+        let is_same_version = asked_by.is_none_or(|version| seat.is_at_version(version));
+        if !is_same_version
+            || !claims
+                .iter()
+                .all(|claim| seat.may_decide(claim.shard_key, clock))
+        {
             self.counters
-                .add_if("requests with another ring version", !is_taken_rightly);
+                .add_if("requests with another ring version", !is_same_version);
             return Err(Ring::clone(&ring));
         }
         assert!(
@@ -134,29 +151,29 @@ impl World {
             seat.id().name,
             ring.version
         );
-        let (members, counters) = (process.members, &mut process.counters);
-        let decision = process.deeds.decide(claims, members, clock, |claims| {
-            counters.decide(claims, purpose, time)
+        let (members, counters) = (process.peak_members, &mut process.counters);
+        let decision = process.losses.decide(claims, members, clock, |claims| {
+            counters.decide(claims, mode, time)
         });
         let (id, len) = (process.id().clone(), process.counters.len());
-        assert!(len <= self.swarm.most, "memory: {len} counters");
-        let said = (ring.version, purpose, claims, &decision);
+        assert!(len <= self.swarm.max_counters, "memory: {len} counters");
+        let said = (ring.version, mode, claims, &decision);
         self.oracle
             .decided((&id, members), said, &mut self.counters, now);
         self.trace
             .event(now, &[3, at as u64, decision.is_allowed.into()], || {
                 format!("{} decides as the owner: {}", id.name, decision.is_allowed)
             });
-        Ok(decision.findings)
+        Ok(decision.results)
     }
 
     /// Checks that at most one member may decide on a shard key, whether or not requests arrive.
-    pub(super) fn judge_owners(&self, root: u64) {
-        let decides = |place: &&Place| {
+    pub(super) fn check_single_owner(&self, shard_key: u64) {
+        let decides = |place: &&Node| {
             let process = place.process.as_ref();
-            process.is_some_and(|it| it.seat.decides(root, place.clock(self.now())))
+            process.is_some_and(|it| it.ownership.may_decide(shard_key, place.clock(self.now())))
         };
-        let owners = self.places.iter().filter(decides).map(|place| &place.name);
+        let owners = self.nodes.iter().filter(decides).map(|place| &place.name);
         let owners: Vec<_> = owners.collect();
         assert!(
             owners.len() < 2,
@@ -164,28 +181,28 @@ impl World {
         );
     }
 
-    fn decide_by_hearsay(&mut self, at: usize, request: &Request) {
-        let (now, time) = (self.now(), self.places[at].time(self.now()));
-        let clock = self.places[at].clock(now);
-        let Some(process) = self.places[at].process.as_mut() else {
+    fn decide_by_gossip(&mut self, at: usize, request: &Request) {
+        let (now, time) = (self.now(), self.nodes[at].time(self.now()));
+        let clock = self.nodes[at].clock(now);
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let (claims, members) = (&request.claims, process.members);
-        let (counters, deeds) = (&mut process.counters, &process.deeds);
-        let purpose = Purpose::Decide;
-        let found = process
-            .gossip
-            .decide(claims, purpose, members, time, |seen| {
-                deeds.decide(seen, members, clock, |it| {
-                    counters.decide(it, purpose, time)
-                })
-            });
+        let (claims, members) = (&request.claims, process.peak_members);
+        let (counters, deeds) = (&mut process.counters, &process.losses);
+        let mode = DecisionMode::Decide;
+        let found = process.gossip.decide(claims, mode, members, time, |seen| {
+            deeds.decide(seen, members, clock, |it| counters.decide(it, mode, time))
+        });
         found
             .iter()
-            .for_each(|it| self.oracle.losses.judge_doubt(it));
-        let ring = process.seat.ring().cloned().unwrap_or_default();
-        for (claim, finding) in claims.iter().zip(found).filter(|(_, it)| it.fits) {
-            let has_heard = finding.source != Source::Alone;
+            .for_each(|it| self.oracle.losses.check_doubt(it));
+        let ring = process.ownership.ring().cloned().unwrap_or_default();
+        for (claim, finding) in claims
+            .iter()
+            .zip(found)
+            .filter(|(_, it)| it.is_within_limit)
+        {
+            let has_heard = finding.source != Source::LocalFallback;
             if !has_heard && claim.on_partition == OnPartition::Allow {
                 continue;
             }
@@ -193,108 +210,117 @@ impl World {
                 true => "allowed by gossip",
                 false => "allowed by local fallback",
             });
-            let id = process.seat.id();
+            let id = process.ownership.id();
             let ring = Some(&ring).filter(|_| self.swarm.has_room());
             self.oracle
-                .heard(id, ring, (claim, has_heard, members), now);
-            self.trace
-                .event(now, &[4, at as u64], || format!("{} allows a request by gossip", id.name));
+                .on_gossip_allowed(id, ring, (claim, has_heard, members), now);
+            self.trace.event(now, &[4, at as u64], || {
+                format!("{} allows a request by gossip", id.name)
+            });
         }
     }
 
-    pub(super) fn decide_alone(
+    pub(super) fn fall_back(
         &mut self,
         at: usize,
         claims: &[Claim],
-        purpose: Purpose,
-    ) -> Vec<Finding> {
-        let (now, time) = (self.now(), self.places[at].time(self.now()));
-        let Some(process) = self.places[at].process.as_mut() else {
+        mode: DecisionMode,
+    ) -> Vec<ClaimResult> {
+        let (now, time) = (self.now(), self.nodes[at].time(self.now()));
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return Vec::new();
         };
-        let members = process.members;
+        let members = process.peak_members;
         let counters = &mut process.counters;
-        let found = decide_alone(claims, members, |shares| {
-            counters.decide(shares, purpose, time)
+        let found = decide_local_fallback(claims, members, |shares| {
+            counters.decide(shares, mode, time)
         });
         let is_allowed = claims
             .iter()
             .zip(&found)
-            .all(|(claim, it)| it.fits || claim.is_shadow);
-        self.alone_at = now;
+            .all(|(claim, it)| it.is_within_limit || claim.is_shadow);
+        self.last_fallback_at = now;
         self.trace
             .event(now, &[5, at as u64, is_allowed.into()], || {
-                format!("{} decides by local fallback: {is_allowed}", self.places[at].name)
+                format!(
+                    "{} decides by local fallback: {is_allowed}",
+                    self.nodes[at].name
+                )
             });
-        let id = self.places[at].process.as_ref().map(|it| it.id().clone());
-        if let Some(id) = id.filter(|_| is_allowed && purpose.counts()) {
+        let id = self.nodes[at].process.as_ref().map(|it| it.id().clone());
+        if let Some(id) = id.filter(|_| is_allowed && mode.consumes()) {
             self.counters.add("allowed by local fallback");
-            self.oracle.shared(&id, members, (purpose, claims), now);
+            self.oracle
+                .on_fallback_allowed(&id, members, (mode, claims), now);
         }
         found
     }
 
     /// Hands over the counters that moved, then acknowledges the new ring.
     pub(super) fn hand_over(&mut self, at: usize) {
-        let clock = self.places[at].clock(self.now());
-        let time = self.places[at].time(self.now());
-        let Some(process) = self.places[at].process.as_mut() else {
+        let clock = self.nodes[at].clock(self.now());
+        let time = self.nodes[at].time(self.now());
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
         let Some(change) = process.changes.pop_front() else {
             return;
         };
         let id = process.id().clone();
-        process.counters.close(&change, time);
-        let pieces = process.counters.hand_over(0..usize::MAX, &change, time);
+        process.counters.close_leases(&change, time);
+        let chunks = process.counters.hand_over(0..usize::MAX, &change, time);
         process
             .counters
             .drop_handed_over(0..usize::MAX, &change, &Default::default());
-        let mut given = process.deeds.give(&change, clock);
-        if !process.counters.has_all() {
+        let mut given = process.losses.issue_receipts(&change, clock);
+        if !process.counters.is_complete() {
             given.clear();
-            self.oracle.losses.may_be();
+            self.oracle.losses.allow_loss();
         }
-        process.followed = change.after().version;
+        process.handed_over_version = change.after().version;
         self.counters
-            .add_many("counters handed over", pieces.len() as u32);
-        let mut carried = self.oracle.gives(&id, &change);
-        for (heir, piece) in pieces {
-            let moved = Notice::Moved(piece).encode();
-            let carried = carried.remove(&heir).unwrap_or_default();
-            self.send(at, &heir, Frame::Said(moved, carried));
+            .add_many("counters handed over", chunks.len() as u32);
+        let mut carried = self.oracle.on_handover(&id, &change);
+        for (recipient, chunk) in chunks {
+            let moved = Notification::Handover(chunk).encode();
+            let carried = carried.remove(&recipient).unwrap_or_default();
+            self.send(at, &recipient, Frame::Message(moved, carried));
         }
         let version = change.after().version;
         let others = change.after().members.keys();
         for name in others.filter(|name| **name != id.name) {
-            let vouched = given.remove(name).unwrap_or_default();
-            let follows = Notice::Follows(id.clone(), version, vouched).encode();
+            let receipt = given.remove(name).unwrap_or_default();
+            let follows = Notification::RingAck(id.clone(), version, receipt).encode();
             let carried = carried.remove(name).unwrap_or_default();
-            self.send(at, name, Frame::Said(follows, carried));
+            self.send(at, name, Frame::Message(follows, carried));
         }
     }
 
     /// Replicates long-window counters to their successors.
-    pub(super) fn copy(&mut self, at: usize, life: u64) {
-        let time = self.places[at].time(self.now());
-        self.queue.after(COPY, Event::Copy { at, life });
-        let is_cut = (0..self.places.len()).any(|other| self.steady.is_cut(at, other));
-        let Some(process) = self.places[at].process.as_mut() else {
+    pub(super) fn replicate(&mut self, at: usize, life: u64) {
+        let time = self.nodes[at].time(self.now());
+        self.queue
+            .after(REPLICATION_INTERVAL, Event::Replicate { at, life });
+        let is_cut = (0..self.nodes.len()).any(|other| self.reliable.is_cut(at, other));
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        let Some(ring) = process.seat.ring().cloned().filter(|_| !is_cut) else {
+        let Some(ring) = process.ownership.ring().cloned().filter(|_| !is_cut) else {
             return;
         };
         let id = process.id().clone();
-        let heir = |root| ring.next_after(&id.name, root);
-        let is_again = std::mem::replace(&mut process.told, ring.version) != ring.version;
-        let pieces = process.counters.tell(0..usize::MAX, heir, is_again, time);
-        let mut carried = self.oracle.tells(&id, &ring, is_again);
-        for (heir, piece) in pieces {
+        let recipient = |shard_key| ring.successor(&id.name, shard_key);
+        let is_again =
+            std::mem::replace(&mut process.replicated_version, ring.version) != ring.version;
+        let chunks = process
+            .counters
+            .replicate(0..usize::MAX, recipient, is_again, time);
+        let mut carried = self.oracle.on_replication(&id, &ring, is_again);
+        for (recipient, chunk) in chunks {
             self.counters.add("counters replicated");
-            let carried = carried.remove(&heir).unwrap_or_default();
-            let moved = Notice::Moved(piece).encode();
-            self.send(at, &heir, Frame::Said(moved, carried));
+            let carried = carried.remove(&recipient).unwrap_or_default();
+            let moved = Notification::Handover(chunk).encode();
+            self.send(at, &recipient, Frame::Message(moved, carried));
         }
         assert!(
             carried.is_empty(),
@@ -305,150 +331,179 @@ impl World {
 
     /// Periodic work: returns expired leases and gossips.
     pub(super) fn tick(&mut self, at: usize, life: u64) {
-        let time = self.places[at].time(self.now());
-        let Some(process) = self.places[at].process.as_mut() else {
+        let time = self.nodes[at].time(self.now());
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        process.counters.tidy(time);
-        let pleas = process.purses.tidy(time);
-        let news: Vec<(String, News)> = process.gossip.news(time);
-        self.plead(at, pleas);
+        process.counters.sweep(time);
+        let lease_requests = process.leases.expire(time);
+        let news: Vec<(String, GossipMessage)> = process.gossip.next_messages(time);
+        self.send_lease_requests(at, lease_requests);
         for (name, news) in news {
-            self.tell(at, &name, &Notice::News(news));
+            self.send_lossy(at, &name, &Notification::Gossip(news));
         }
-        self.queue.after(TICK, Event::Tick { at, life });
+        self.queue.after(TICK_INTERVAL, Event::Tick { at, life });
     }
 
     /// Handles a frame from another member.
-    pub(super) fn hear(&mut self, at: usize, from: usize, frame: Frame) {
-        let (now, clock) = (self.now(), self.places[at].clock(self.now()));
-        let time = self.places[at].time(now);
+    pub(super) fn on_frame(&mut self, at: usize, from: usize, frame: Frame) {
+        let (now, clock) = (self.now(), self.nodes[at].clock(self.now()));
+        let time = self.nodes[at].time(now);
         let (bytes, carried) = match frame {
-            Frame::Answered(bytes) => return self.answered(at, from, &bytes),
-            Frame::Said(bytes, carried) => (bytes, carried),
+            Frame::Response(bytes) => return self.on_response(at, from, &bytes),
+            Frame::Message(bytes, carried) => (bytes, carried),
         };
-        let Some(process) = self.places[at].process.as_mut() else {
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
         let message = Message::decode(&bytes);
         let Ok(message) = message else {
             panic!("codec: {message:?}")
         };
-        self.oracle.takes(process.seat.id(), carried);
+        self.oracle.on_received(process.ownership.id(), carried);
         match message {
-            Message::Question(Question {
+            Message::Request(DecideRequest {
                 number,
                 version,
-                purpose,
+                mode,
                 claims,
             }) => {
-                let findings = self.decide_as_owner(at, &claims, purpose, Some(version));
-                let answer = Answer { number, findings }.encode();
-                let name = self.places[from].name.clone();
-                self.send(at, &name, Frame::Answered(answer));
+                let findings = self.decide_as_owner(at, &claims, mode, Some(version));
+                let response = DecideResponse {
+                    number,
+                    results: findings,
+                }
+                .encode();
+                let name = self.nodes[from].name.clone();
+                self.send(at, &name, Frame::Response(response));
             }
-            Message::Notice(Notice::Plea(_, Plea::Return { number, spent, .. })) => {
-                process.counters.returned(number, spent, time);
+            Message::Notification(Notification::LeaseRequest(
+                _,
+                LeaseRequest::Return { number, spent, .. },
+            )) => {
+                process.counters.return_lease(number, spent, time);
             }
-            Message::Notice(Notice::Plea(from, Plea::Borrow { number, wanted })) => {
-                let until = clock + Duration::from_micros(LOAN_ENDS);
-                let counter = (wanted.key, wanted.root);
-                let doubt = process.deeds.doubt(counter, &wanted.quota, clock);
-                if doubt.is_some() || !process.seat.decides_until(wanted.root, clock, until) {
+            Message::Notification(Notification::LeaseRequest(
+                from,
+                LeaseRequest::Acquire { number, wanted },
+            )) => {
+                let until = clock + Duration::from_micros(LEASE_EXPIRY);
+                let counter = (wanted.key, wanted.shard_key);
+                let doubt = process.losses.in_doubt_for(counter, &wanted.quota, clock);
+                if doubt.is_some()
+                    || !process
+                        .ownership
+                        .may_decide_until(wanted.shard_key, clock, until)
+                {
                     return;
                 }
-                let members = process.members;
-                if let Some(lent) = process.counters.lend(number, &wanted, members, time) {
+                let members = process.peak_members;
+                if let Some(lent) = process.counters.grant_lease(number, &wanted, members, time) {
                     self.counters.add("leases granted");
                     let key = wanted.key;
-                    self.oracle.lent(process.seat.id(), number, &wanted);
-                    self.tell(at, &from, &Notice::Lent { number, key, lent });
+                    self.oracle
+                        .on_lease_granted(process.ownership.id(), number, &wanted);
+                    self.send_lossy(
+                        at,
+                        &from,
+                        &Notification::LeaseGrant {
+                            number,
+                            key,
+                            grant: lent,
+                        },
+                    );
                 }
             }
-            Message::Notice(Notice::Lent { number, key, lent }) => {
-                process.purses.lent(number, key, lent, time);
+            Message::Notification(Notification::LeaseGrant {
+                number,
+                key,
+                grant: lent,
+            }) => {
+                process.leases.on_grant(number, key, lent, time);
             }
-            Message::Notice(Notice::News(news)) => {
-                for amount in process.gossip.hear(news) {
-                    process.counters.count(&amount, time);
+            Message::Notification(Notification::Gossip(news)) => {
+                for amount in process.gossip.receive(news) {
+                    process.counters.add_usage(&amount, time);
                 }
             }
-            Message::Notice(Notice::Moved(piece)) => {
-                let is_full = process.counters.len() == self.swarm.most;
-                self.counters
-                    .add_if("handed over to a full table", is_full);
-                let taken = process.counters.take_over(&piece, time);
+            Message::Notification(Notification::Handover(chunk)) => {
+                let is_full = process.counters.len() == self.swarm.max_counters;
+                self.counters.add_if("handed over to a full table", is_full);
+                let taken = process.counters.take_over(&chunk, time);
                 assert!(taken.is_ok(), "codec: {taken:?}");
             }
-            Message::Notice(Notice::Follows(id, version, vouched)) => {
-                process.deeds.take(version, &vouched, clock);
-                process.seat.hear(id, version);
-                process.has_begun |= process.seat.is_settled(clock);
+            Message::Notification(Notification::RingAck(id, version, receipt)) => {
+                process.losses.on_receipt(version, &receipt, clock);
+                process.ownership.on_ring_ack(id, version);
+                process.has_joined |= process.ownership.is_settled(clock);
             }
-            Message::Notice(Notice::Ring(ring)) => self.see(at, &ring, None),
-            Message::Notice(Notice::Release(request)) => self.release(at, request),
+            Message::Notification(Notification::Ring(ring)) => self.on_ring(at, &ring, None),
+            Message::Notification(Notification::Release(request)) => self.release(at, request),
         }
     }
 
     /// The member with the older ring gets the newer one.
-    fn compare(&mut self, at: usize, with: usize, other: &Ring) {
-        let process = self.places[at].process.as_ref();
-        let own = process.and_then(|process| process.seat.ring().cloned());
+    fn reconcile_rings(&mut self, at: usize, with: usize, other: &Ring) {
+        let process = self.nodes[at].process.as_ref();
+        let own = process.and_then(|process| process.ownership.ring().cloned());
         match own.filter(|own| own.version > other.version) {
             Some(own) => {
-                let shown = Notice::Ring(Ring::clone(&own)).encode();
-                let name = self.places[with].name.clone();
-                self.send(at, &name, Frame::Said(shown, Carried::new()));
+                let shown = Notification::Ring(Ring::clone(&own)).encode();
+                let name = self.nodes[with].name.clone();
+                self.send(at, &name, Frame::Message(shown, UsageInFlight::new()));
             }
-            None => self.see(at, other, None),
+            None => self.on_ring(at, other, None),
         }
     }
 
-    fn answered(&mut self, at: usize, from: usize, bytes: &[u8]) {
-        let (time, life) = (self.places[at].time(self.now()), self.places[at].life);
-        let answer = Answer::decode(bytes);
-        let Ok(answer) = answer else {
-            panic!("codec: {answer:?}")
+    fn on_response(&mut self, at: usize, from: usize, bytes: &[u8]) {
+        let (time, life) = (self.nodes[at].time(self.now()), self.nodes[at].generation);
+        let response = DecideResponse::decode(bytes);
+        let Ok(response) = response else {
+            panic!("codec: {response:?}")
         };
-        if let Err(ring) = &answer.findings {
-            self.compare(at, from, ring);
+        if let Err(ring) = &response.results {
+            self.reconcile_rings(at, from, ring);
         }
-        let Some(process) = self.places[at].process.as_mut() else {
+        let Some(process) = self.nodes[at].process.as_mut() else {
             return;
         };
-        if let Some(part) = process.parts.remove(&answer.number) {
-            return self.found(at, part, answer.findings.ok());
+        if let Some(part) = process.forwarded_groups.remove(&response.number) {
+            return self.on_group_result(at, part, response.results.ok());
         }
-        let Some(request) = process.open.remove(&answer.number) else {
+        let Some(request) = process.forwarded.remove(&response.number) else {
             return;
         };
-        if answer.findings.is_err() {
-            return self.ask_again(at, life, request);
+        if response.results.is_err() {
+            return self.retry(at, life, request);
         }
         let lent = request.claims.iter();
         let lent = lent.filter(|it| it.sharing == Sharing::Lease);
-        let pleas: Vec<Plea> = lent
-            .flat_map(|claim| process.purses.missed(claim, time))
+        let lease_requests: Vec<LeaseRequest> = lent
+            .flat_map(|claim| process.leases.on_miss(claim, time))
             .collect();
-        self.plead(at, pleas);
+        self.send_lease_requests(at, lease_requests);
     }
 
-    fn plead(&mut self, at: usize, pleas: Vec<Plea>) {
-        for plea in pleas {
-            let Some(process) = self.places[at].process.as_mut() else {
+    fn send_lease_requests(&mut self, at: usize, lease_requests: Vec<LeaseRequest>) {
+        for lease_request in lease_requests {
+            let Some(process) = self.nodes[at].process.as_mut() else {
                 return;
             };
-            let root = match &plea {
-                Plea::Borrow { number, wanted } => {
-                    process.borrowed.insert(wanted.key, *number);
-                    wanted.root
+            let shard_key = match &lease_request {
+                LeaseRequest::Acquire { number, wanted } => {
+                    process.lease_numbers.insert(wanted.key, *number);
+                    wanted.shard_key
                 }
-                Plea::Return { root, .. } => *root,
+                LeaseRequest::Return { shard_key, .. } => *shard_key,
             };
             let name = process.id().name.clone();
-            let owner = process.seat.ring().and_then(|ring| ring.owner(root));
+            let owner = process
+                .ownership
+                .ring()
+                .and_then(|ring| ring.owner(shard_key));
             if let Some(owner) = owner.map(str::to_owned) {
-                self.tell(at, &owner, &Notice::Plea(name, plea));
+                self.send_lossy(at, &owner, &Notification::LeaseRequest(name, lease_request));
             }
         }
     }

@@ -15,20 +15,20 @@
 //! | `reservations` | checks two-phase reservations |
 //! | `losses` | checks the limit across successive owners |
 
-mod accord;
 mod group;
-mod held;
 mod losses;
 mod member;
 mod nemesis;
 mod oracle;
 mod process;
+mod reservations;
 mod runs;
 mod swarm;
 #[cfg(test)]
 mod tests;
+mod two_phase;
 mod world;
 
 /// The RateLimiter [`crate::Simulation`].
 #[derive(Debug)]
-pub struct Limits;
+pub struct RateLimiterSim;

@@ -5,37 +5,41 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_rate_limiter_core::gossip::MAX_LAG;
-use quorate_rate_limiter_core::ring::{Id, Ring, Succession, is_everybodys, outlives_its_owner};
-use quorate_rate_limiter_core::{Amount, Claim, Decision, Micros, OnPartition, Purpose, Source};
+use quorate_rate_limiter_core::ring::{
+    ProcessId, Ring, RingChange, is_gossip_key, is_replicated_key,
+};
+use quorate_rate_limiter_core::{
+    Claim, Decision, DecisionMode, Micros, OnPartition, Source, Usage,
+};
 
-use super::held::Held;
-use super::losses::Losses;
+use super::losses::LossChecker;
+use super::reservations::ReservationChecker;
 use crate::counters::Counters;
 use crate::queue::{Time, ms};
 
 /// How much shorter or longer a window can be on a member's clock.
 const DRIFT_PERCENT: u64 = 3;
 /// Handed-over usage is dated from its arrival, which a paused process delays by up to this long.
-const UNDER_WAY: Time = ms(3500);
+const MAX_HANDOVER_DELAY: Time = ms(3500);
 
 /// The usage of one counter that a process knows of.
 #[derive(Clone, Debug, Default)]
-pub struct Known {
-    root: u64,
+pub struct KnownUsage {
+    shard_key: u64,
     /// Time and cost of each allowed request, by its number.
     taken: BTreeMap<u64, (Time, u32)>,
     /// The leases granted on the counter. Everything spent from them counts.
-    loans: BTreeSet<u64>,
+    leases: BTreeSet<u64>,
     /// Whether some usage came from another process.
     is_inherited: bool,
     /// Whether two separately counted copies were merged. Their leases together may exceed the limit.
-    is_joined: bool,
+    is_merged: bool,
     /// Whether the successor has been sent all of it.
-    is_told: bool,
+    is_replicated: bool,
 }
 
 /// The usage that a message carries between processes, by counter.
-pub type Carried = Vec<(u128, Known)>;
+pub type UsageInFlight = Vec<(u128, KnownUsage)>;
 
 /// The true usage of every counter, against which decisions are checked.
 #[derive(Debug, Default)]
@@ -44,19 +48,19 @@ pub struct Oracle {
     has_room: bool,
     number: u64,
     /// By process and counter.
-    known: BTreeMap<(u64, u128), Known>,
+    known: BTreeMap<(u64, u128), KnownUsage>,
     /// The hits spent from each lease.
     spent: BTreeMap<u64, Vec<(Time, u32)>>,
     /// The ring version under which a process handed a counter over.
-    given: BTreeMap<(u64, u128), u64>,
+    handed_over: BTreeMap<(u64, u128), u64>,
     /// For gossip counters: the process, time and cost of each allowed request.
-    heard: BTreeMap<u128, Vec<(u64, Time, u32)>>,
+    gossip_usage: BTreeMap<u128, Vec<(u64, Time, u32)>>,
     /// Since when one process has had another as a gossip peer.
-    met: BTreeMap<(u64, u64), Time>,
+    peers_since: BTreeMap<(u64, u64), Time>,
     /// Hits allowed by local fallback, by process, counter and member count.
-    shares: BTreeMap<(u64, u128, u32), Vec<(Time, u32)>>,
-    held: Held,
-    pub losses: Losses,
+    fallback_usage: BTreeMap<(u64, u128, u32), Vec<(Time, u32)>>,
+    reservations: ReservationChecker,
+    pub losses: LossChecker,
 }
 
 /// The shortest and longest true length of the claim's window, given clock drift.
@@ -82,55 +86,58 @@ impl Oracle {
         }
     }
 
-    fn count(&self, known: &Known, now: Time, length: Micros) -> u32 {
-        let loans = known.loans.iter().filter_map(|it| self.spent.get(it));
+    fn count(&self, known: &KnownUsage, now: Time, length: Micros) -> u32 {
+        let loans = known.leases.iter().filter_map(|it| self.spent.get(it));
         sum(known.taken.values().chain(loans.flatten()), now, length)
     }
 
     /// Checks and records an owner's decision.
     pub fn decided(
         &mut self,
-        (id, members): (&Id, u32),
-        (version, purpose, claims, decision): (u64, Purpose, &[Claim], &Decision),
+        (id, members): (&ProcessId, u32),
+        (version, mode, claims, decision): (u64, DecisionMode, &[Claim], &Decision),
         counters: &mut Counters,
         now: Time,
     ) {
-        let mut judged = claims.iter().zip(&decision.findings);
-        let is_allowed = judged.all(|(claim, finding)| finding.fits || claim.is_shadow);
+        let mut judged = claims.iter().zip(&decision.results);
+        let is_allowed = judged.all(|(claim, result)| result.is_within_limit || claim.is_shadow);
         assert_eq!(
             decision.is_allowed, is_allowed,
             "shadow: a rule in shadow mode refused a request"
         );
         counters.add(match is_allowed {
-            true if purpose.counts() => "allowed by the owner",
+            true if mode.consumes() => "allowed by the owner",
             true => "reserved by an owner",
             false => "refused by the owner",
         });
-        let said = (purpose, claims, decision);
-        self.held.decided(id.incarnation, said, now);
-        for (claim, finding) in claims.iter().zip(&decision.findings) {
+        let said = (mode, claims, decision);
+        self.reservations.decided(id.incarnation, said, now);
+        for (claim, result) in claims.iter().zip(&decision.results) {
             let place = (id.incarnation, claim.key);
-            let given = self.given.get(&place).copied();
+            let given = self.handed_over.get(&place).copied();
             assert!(
                 given.is_none_or(|given| given < version),
                 "hand-over: {} decided on a counter that it handed over at ring {given:?}",
                 id.name
             );
             let known = self.known.entry(place).or_default();
-            known.root = claim.root;
+            known.shard_key = claim.shard_key;
             let (shortest, longest) = windows(claim);
-            let oldest = longest + UNDER_WAY;
+            let oldest = longest + MAX_HANDOVER_DELAY;
             known.taken.retain(|_, (at, _)| *at + oldest > now);
             let known = &self.known[&place];
-            self.losses.judge_doubt(finding);
-            let is_in_doubt = matches!(finding.source, Source::Doubt(_));
+            self.losses.check_doubt(result);
+            let is_in_doubt = matches!(result.source, Source::InDoubt(_));
             if claim.is_shadow {
-                counters.add_if("over limit in shadow mode", !finding.fits);
+                counters.add_if("over limit in shadow mode", !result.is_within_limit);
                 continue;
             }
-            counters.add_if("refused because the counter table was full", finding.is_crowded_out);
+            counters.add_if(
+                "refused because the counter table was full",
+                result.is_out_of_capacity,
+            );
             counters.add_if("allowed in doubt", is_in_doubt && is_allowed);
-            counters.add_if("refused in doubt", is_in_doubt && !finding.fits);
+            counters.add_if("refused in doubt", is_in_doubt && !result.is_within_limit);
             let limit = claim.quota.limit;
             if is_allowed {
                 let count = self.count(known, now, shortest) + claim.cost;
@@ -139,7 +146,7 @@ impl Oracle {
                     "bound: {} allowed {count} of {limit} in a window",
                     id.name
                 );
-                if !purpose.counts() {
+                if !mode.consumes() {
                     continue;
                 }
                 self.losses
@@ -148,10 +155,14 @@ impl Oracle {
                 let (number, taken) = (self.number, (now, claim.cost));
                 let known = self.known.entry(place).or_default();
                 known.taken.insert(number, taken);
-                known.is_told = false;
-            } else if !finding.fits && self.is_exact {
-                let late = if known.is_inherited { UNDER_WAY } else { 0 };
-                let held = self.held.of(id.incarnation, claim.key, now);
+                known.is_replicated = false;
+            } else if !result.is_within_limit && self.is_exact {
+                let late = if known.is_inherited {
+                    MAX_HANDOVER_DELAY
+                } else {
+                    0
+                };
+                let held = self.reservations.reserved(id.incarnation, claim.key, now);
                 let count = self.count(known, now, longest + late) + held + claim.cost;
                 let reserved = match claim.on_partition {
                     OnPartition::Local if is_in_doubt => limit / members * (members - 1),
@@ -169,27 +180,27 @@ impl Oracle {
 
     /// A two-phase request has finished.
     pub fn ended(&mut self, request: u64, claims: &[Claim], decision: &Decision) {
-        self.held.ended(request, claims, decision);
+        self.reservations.ended(request, claims, decision);
     }
 
     /// A process released a reservation.
-    pub fn released(&mut self, id: &Id, request: u64) {
-        self.held.released(id.incarnation, request);
+    pub fn released(&mut self, id: &ProcessId, request: u64) {
+        self.reservations.released(id.incarnation, request);
     }
 
     /// An owner granted a lease.
-    pub fn lent(&mut self, id: &Id, number: u64, wanted: &Amount) {
+    pub fn on_lease_granted(&mut self, id: &ProcessId, number: u64, wanted: &Usage) {
         let known = self.known.entry((id.incarnation, wanted.key)).or_default();
-        known.root = wanted.root;
-        known.loans.insert(number);
+        known.shard_key = wanted.shard_key;
+        known.leases.insert(number);
     }
 
     /// A holder spent from a lease. The hits count for every process that knows of the lease.
-    pub fn spent(&mut self, number: u64, claim: &Claim, now: Time) {
+    pub fn on_lease_spent(&mut self, number: u64, claim: &Claim, now: Time) {
         let spent = self.spent.entry(number).or_default();
         spent.push((now, claim.cost));
         self.losses.taken(claim, None, windows(claim).0, now);
-        let knows = |known: &&Known| known.loans.contains(&number) && !known.is_joined;
+        let knows = |known: &&KnownUsage| known.leases.contains(&number) && !known.is_merged;
         let limit = claim.quota.limit;
         for known in self.known.values().filter(knows) {
             let count = self.count(known, now, windows(claim).0);
@@ -201,63 +212,72 @@ impl Oracle {
     }
 
     /// A process hands counters over. Returns the usage that each recipient should receive.
-    pub fn gives(&mut self, id: &Id, change: &Succession) -> BTreeMap<String, Carried> {
+    pub fn on_handover(
+        &mut self,
+        id: &ProcessId,
+        change: &RingChange,
+    ) -> BTreeMap<String, UsageInFlight> {
         let own = (id.incarnation, 0)..=(id.incarnation, u128::MAX);
-        let mut carried = BTreeMap::<String, Carried>::new();
+        let mut carried = BTreeMap::<String, UsageInFlight>::new();
         let mut given = Vec::new();
         for ((_, key), known) in self.known.range(own) {
             // A counter that overflowed the table was refused here, and cannot be passed on.
             let may_be_gone = known.is_inherited && !self.has_room;
-            for heir in change.heirs(*key, known.root) {
+            for recipient in change.recipients(*key, known.shard_key) {
                 let known = match may_be_gone {
-                    true => Known {
-                        root: known.root,
-                        ..Known::default()
+                    true => KnownUsage {
+                        shard_key: known.shard_key,
+                        ..KnownUsage::default()
                     },
                     false => known.clone(),
                 };
-                let known = Known {
+                let known = KnownUsage {
                     is_inherited: true,
                     ..known
                 };
-                let of_heir = carried.entry(heir.to_owned()).or_default();
+                let of_heir = carried.entry(recipient.to_owned()).or_default();
                 of_heir.push((*key, known));
-                if !is_everybodys(*key) {
+                if !is_gossip_key(*key) {
                     given.push(*key);
                 }
             }
         }
-        self.held
+        self.reservations
             .moved(id.incarnation, &given.iter().copied().collect());
         for key in given {
             let known = self.known.get(&(id.incarnation, key));
-            if !known.is_some_and(|it| outlives_its_owner(key) && change.keeps_copy(it.root)) {
+            if !known.is_some_and(|it| is_replicated_key(key) && change.keeps_copy(it.shard_key)) {
                 self.known.remove(&(id.incarnation, key));
             }
-            self.given
+            self.handed_over
                 .insert((id.incarnation, key), change.after().version);
         }
         carried
     }
 
     /// An owner replicates its long-window counters. Outstanding leases are left out: they are counted when they end.
-    pub fn tells(&mut self, id: &Id, ring: &Ring, is_again: bool) -> BTreeMap<String, Carried> {
+    pub fn on_replication(
+        &mut self,
+        id: &ProcessId,
+        ring: &Ring,
+        is_full_sync: bool,
+    ) -> BTreeMap<String, UsageInFlight> {
         let own = (id.incarnation, 0)..=(id.incarnation, u128::MAX);
-        let mut carried = BTreeMap::<String, Carried>::new();
+        let mut carried = BTreeMap::<String, UsageInFlight>::new();
         for ((_, key), known) in self.known.range_mut(own) {
-            let was_told = std::mem::replace(&mut known.is_told, true);
-            if !outlives_its_owner(*key) || was_told && !is_again {
+            let was_told = std::mem::replace(&mut known.is_replicated, true);
+            if !is_replicated_key(*key) || was_told && !is_full_sync {
                 continue;
             }
-            if let Some(heir) = ring.next_after(&id.name, known.root)
+            if let Some(recipient) = ring.successor(&id.name, known.shard_key)
                 && !known.taken.is_empty()
             {
-                let known = Known {
-                    loans: BTreeSet::new(),
+                let known = KnownUsage {
+                    leases: BTreeSet::new(),
                     is_inherited: true,
                     ..known.clone()
                 };
-                let of_heir = carried.entry(heir.to_owned()).or_default();
+                let of_heir = carried.entry(recipient.to_owned()).or_default();
                 of_heir.push((*key, known));
             }
         }
@@ -265,65 +285,66 @@ impl Oracle {
     }
 
     /// Usage arrived at a process. Of two copies of a replicated counter, the one with more usage wins.
-    pub fn takes(&mut self, id: &Id, carried: Carried) {
+    pub fn on_received(&mut self, id: &ProcessId, carried: UsageInFlight) {
         let keys = carried.iter().map(|(key, _)| *key).collect();
-        self.held.moved(id.incarnation, &keys);
+        self.reservations.moved(id.incarnation, &keys);
         for (key, more) in carried {
             let place = (id.incarnation, key);
             let known = self.known.get(&place);
             let own = known.map_or(0, |known| self.count(known, 0, 1));
             let is_more = self.count(&more, 0, 1) >= own;
             let known = self.known.entry(place).or_default();
-            if outlives_its_owner(key) {
-                let is_joined = more.is_joined || own > 0;
+            if is_replicated_key(key) {
+                let is_joined = more.is_merged || own > 0;
                 if is_more {
                     *known = more;
                 }
-                (known.is_joined, known.is_told) = (is_joined, false);
+                (known.is_merged, known.is_replicated) = (is_joined, false);
                 continue;
             }
-            known.root = more.root;
-            known.is_joined |= more.is_joined || !known.taken.is_empty() || !known.loans.is_empty();
+            known.shard_key = more.shard_key;
+            known.is_merged |=
+                more.is_merged || !known.taken.is_empty() || !known.leases.is_empty();
             known.taken.extend(more.taken);
-            known.loans.extend(more.loans);
+            known.leases.extend(more.leases);
             known.is_inherited = true;
         }
     }
 
     /// A process exited and its usage is lost. Returns the number of counters.
-    pub fn forgets(&mut self, id: &Id) -> usize {
+    pub fn on_exit(&mut self, id: &ProcessId) -> usize {
         let before = self.known.len();
         self.known
             .retain(|(process, _), _| *process != id.incarnation);
-        self.shares
+        self.fallback_usage
             .retain(|(process, ..), _| *process != id.incarnation);
         before - self.known.len()
     }
 
     /// A process applied a ring, which sets its gossip peers.
-    pub fn meets(&mut self, id: &Id, ring: &Ring, now: Time) {
+    pub fn on_ring(&mut self, id: &ProcessId, ring: &Ring, now: Time) {
         let own = id.incarnation;
         let is_there = |other: &u64| ring.members.values().any(|it| it == other);
-        self.met
+        self.peers_since
             .retain(|(process, other), _| *process != own || is_there(other));
         for other in ring.members.values().filter(|other| **other != own) {
-            self.met.entry((own, *other)).or_insert(now);
+            self.peers_since.entry((own, *other)).or_insert(now);
         }
     }
 
     /// Checks a request allowed on a gossip counter: against the limit if `has_heard`, and otherwise against the member's share.
-    pub fn heard(
+    pub fn on_gossip_allowed(
         &mut self,
-        id: &Id,
+        id: &ProcessId,
         ring: Option<&Arc<Ring>>,
         (claim, has_heard, members): (&Claim, bool, u32),
         now: Time,
     ) {
         let (own, length) = (id.incarnation, windows(claim).0);
-        let taken = self.heard.entry(claim.key).or_default();
+        let taken = self.gossip_usage.entry(claim.key).or_default();
         taken.retain(|(_, at, _)| at + length > now);
         let since = |other: u64| {
-            let both = [(own, other), (other, own)].map(|met| self.met.get(&met).copied());
+            let both = [(own, other), (other, own)].map(|met| self.peers_since.get(&met).copied());
             Some(both[0]?.max(both[1]?))
         };
         // A peer that is not partitioned has reported all usage older than this.
@@ -351,24 +372,26 @@ impl Oracle {
     }
 
     /// Checks a request that was allowed by local fallback.
-    pub fn shared(
+    pub fn on_fallback_allowed(
         &mut self,
-        id: &Id,
+        id: &ProcessId,
         members: u32,
-        (purpose, claims): (Purpose, &[Claim]),
+        (mode, claims): (DecisionMode, &[Claim]),
         now: Time,
     ) {
-        if let Purpose::Commit(request) = purpose {
-            self.held.counted(request, claims);
+        if let DecisionMode::Commit(request) = mode {
+            self.reservations.counted(request, claims);
         }
         for claim in claims.iter().filter(|claim| !claim.is_shadow) {
             match claim.on_partition {
                 OnPartition::Allow => continue,
-                OnPartition::Deny => panic!("onPartition: {} allowed a request despite Deny", id.name),
+                OnPartition::Deny => {
+                    panic!("onPartition: {} allowed a request despite Deny", id.name)
+                }
                 OnPartition::Local => {}
             }
             let key = (id.incarnation, claim.key, members);
-            let taken = self.shares.entry(key).or_default();
+            let taken = self.fallback_usage.entry(key).or_default();
             taken.push((now, claim.cost));
             let (count, limit) = (
                 sum(taken.iter(), now, windows(claim).0),

@@ -1,13 +1,13 @@
 //! Implements [`Simulation`] for the rate limiter.
 
-use super::Limits;
+use super::RateLimiterSim;
 use super::world::simulate;
 use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure, bugs_of};
 
 /// The events that a long run must reach at least once.
-const DEMANDED: [&str; 32] = [
+const REQUIRED_COVERAGE: [&str; 32] = [
     "allowed by the owner",
     "refused by the owner",
     "refused because the counter table was full",
@@ -42,7 +42,7 @@ const DEMANDED: [&str; 32] = [
     "slow ring reads",
 ];
 
-impl Simulation for Limits {
+impl Simulation for RateLimiterSim {
     const NAME: &str = "limits";
     const UNIT: &str = "events";
     type Counters = Counters;
@@ -52,7 +52,7 @@ impl Simulation for Limits {
     }
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
-        counters.without(DEMANDED.into_iter())
+        counters.without(REQUIRED_COVERAGE.into_iter())
     }
 
     fn bugs() -> Vec<Bug> {

@@ -5,7 +5,7 @@ use quorate_rate_limiter_core::{
     Algorithm, Effect, OnPartition, Quota, Rule, Rules, Sharing, Unit, Window,
 };
 
-use crate::network::Odds;
+use crate::network::FaultRates;
 use crate::queue::{Time, ms};
 
 /// How much faster than the slowest clock the fastest may run, in millionths.
@@ -20,7 +20,7 @@ pub struct Swarm {
     /// How many members there are.
     pub members: usize,
     /// The capacity of each member's counter table.
-    pub most: usize,
+    pub max_counters: usize,
     /// The number of distinct values of each descriptor key.
     pub tenants: u32,
     pub users: u32,
@@ -33,20 +33,20 @@ pub struct Swarm {
     /// How long faults last.
     pub faults_for: Time,
     /// The mean time between two faults.
-    pub fault_every: Time,
+    pub fault_interval: Time,
     /// The mean time between two requests.
     pub think: Time,
     /// How long a member is missing before it is evicted.
-    pub away: Time,
+    pub eviction_delay: Time,
     /// The fault rates for gossip and lease messages.
-    pub network: Odds,
+    pub network: FaultRates,
     pub partitions: bool,
     pub one_way: bool,
     pub crashes: bool,
     pub restarts: bool,
     pub pauses: bool,
     /// Whether healthy members are evicted.
-    pub injustice: bool,
+    pub false_evictions: bool,
     /// Whether ring reads can be slow.
     pub late_reads: bool,
     pub skew: bool,
@@ -59,11 +59,11 @@ impl Swarm {
         let is_small = rng.u8(..6) == 0;
         let mut some = || rng.bool();
         let (partitions, one_way, crashes) = (some(), some(), some());
-        let (restarts, pauses, injustice) = (some(), some(), some());
+        let (restarts, pauses, false_evictions) = (some(), some(), some());
         let mut odds = |most: u64| if rng.bool() { rng.u64(1..=most) } else { 0 };
-        let network = Odds {
-            lose: odds(100),
-            repeat: odds(60),
+        let network = FaultRates {
+            loss: odds(100),
+            duplicate: odds(60),
             delay: odds(250),
         };
         let sharing = match rng.bool() {
@@ -73,7 +73,7 @@ impl Swarm {
         let user = rng.u32(2..20);
         Self {
             members: if rng.u8(..4) == 0 { 5 } else { 3 },
-            most: if is_small { rng.usize(4..12) } else { 1000 },
+            max_counters: if is_small { rng.usize(4..12) } else { 1000 },
             tenants: if is_small { 6 } else { 2 },
             users: rng.u32(1..4),
             sharing,
@@ -82,16 +82,16 @@ impl Swarm {
             seconds: rng.u32(1..4),
             limits: [user * rng.u32(1..4), user, rng.u32(10..80)],
             faults_for: ms(rng.u64(4000..10_000)),
-            fault_every: ms(rng.u64(100..1500)),
+            fault_interval: ms(rng.u64(100..1500)),
             think: ms(rng.u64(2..12)),
-            away: ms([300, 1000, 3000][rng.usize(..3)]),
+            eviction_delay: ms([300, 1000, 3000][rng.usize(..3)]),
             network,
             partitions,
             one_way,
             crashes,
             restarts,
             pauses,
-            injustice,
+            false_evictions,
             late_reads: rng.bool(),
             skew: rng.bool(),
         }
@@ -104,7 +104,7 @@ impl Swarm {
 
     /// Whether the table fits every key. If not, gossiped usage can be dropped.
     pub fn has_room(&self) -> bool {
-        self.most > 100
+        self.max_counters > 100
     }
 
     /// The rule set, with the same hash key for all members.

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fastrand::Rng;
-use quorate_rate_limiter_core::ring::{Command, Notice, Ring};
-use quorate_rate_limiter_core::{Act, Ask, Rules};
+use quorate_rate_limiter_core::ring::{Command, Notification, Ring};
+use quorate_rate_limiter_core::{Action, Descriptor, Rules};
 
-use super::oracle::{Carried, Oracle};
-use super::process::{Place, Request};
+use super::oracle::{Oracle, UsageInFlight};
+use super::process::{Node, Request};
 use super::swarm::{DOMAINS, Swarm};
 use crate::counters::Counters;
-use crate::network::{Network, Odd, Odds};
+use crate::network::{FaultRates, MessageFault, Network};
 use crate::queue::{Queue, Time, ms};
 use crate::runs::Outcome;
 use crate::trace::{Trace, fingerprint};
@@ -19,7 +19,7 @@ use crate::trace::{Trace, fingerprint};
 /// Requests start once all members have joined, so that faults have state to lose.
 const BEGIN: Time = ms(2500);
 /// The largest offset between wall clocks.
-const HOURS: u64 = 2 * 3_600_000_000;
+const MAX_CLOCK_OFFSET: u64 = 2 * 3_600_000_000;
 
 /// Runs one simulation. Panics when a property is violated. `print` logs every event.
 pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
@@ -29,7 +29,7 @@ pub(super) fn simulate(seed: u64, print: bool) -> Outcome<Counters> {
         let Some(event) = world.queue.next() else {
             panic!("liveness: nothing will ever happen again")
         };
-        world.take(event);
+        world.dispatch(event);
     }
     Outcome {
         counters: world.counters,
@@ -46,12 +46,12 @@ pub(super) enum Event {
         at: usize,
         life: u64,
     },
-    Shown {
+    ServeRead {
         at: usize,
         life: u64,
         asked: Duration,
     },
-    Ring {
+    ReadResponse {
         at: usize,
         life: u64,
         asked: Duration,
@@ -60,14 +60,14 @@ pub(super) enum Event {
     /// A proposal is committed.
     Change(Command),
     /// The leader checks for missing members.
-    Look,
+    EvictionCheck,
     /// A member hands over the counters of a ring change.
     HandOver {
         at: usize,
         life: u64,
     },
     /// A member replicates its long-window counters.
-    Copy {
+    Replicate {
         at: usize,
         life: u64,
     },
@@ -85,19 +85,19 @@ pub(super) enum Event {
     /// A client makes a request.
     Client,
     /// A member handles or retries a request.
-    Ask {
+    Request {
         at: usize,
         life: u64,
         request: Request,
     },
     /// A member retries the current round of a two-phase request.
-    Together {
+    RetryRound {
         at: usize,
         life: u64,
         request: u64,
     },
     /// A forwarded request times out.
-    Late {
+    Timeout {
         at: usize,
         life: u64,
         number: u64,
@@ -108,7 +108,7 @@ pub(super) enum Event {
     },
     /// Nemesis events: inject a fault, heal partitions, stop injecting, check for recovery.
     Fault,
-    Mend,
+    Heal,
     EndOfFaults,
     Check,
 }
@@ -117,8 +117,8 @@ pub(super) enum Event {
 #[derive(Clone, Debug)]
 pub(super) enum Frame {
     /// A request or notification, with the oracle's record of the usage that it carries.
-    Said(Vec<u8>, Carried),
-    Answered(Vec<u8>),
+    Message(Vec<u8>, UsageInFlight),
+    Response(Vec<u8>),
 }
 
 pub(super) struct World {
@@ -127,23 +127,23 @@ pub(super) struct World {
     pub rules: Rules,
     pub queue: Queue<Event>,
     /// Carries requests and handovers: in order, or not at all.
-    pub steady: Network,
+    pub reliable: Network,
     /// Carries gossip and lease messages, which may be lost, delayed or duplicated.
-    pub loose: Network,
-    pub places: Vec<Place>,
+    pub lossy: Network,
+    pub nodes: Vec<Node>,
     pub ring: Ring,
     /// Since when the leader has missed each member.
-    pub away: Vec<Option<Time>>,
+    pub missing_since: Vec<Option<Time>>,
     /// The shard keys of all counters so far.
-    pub roots: BTreeSet<u64>,
+    pub shard_keys: BTreeSet<u64>,
     pub oracle: Oracle,
     pub counters: Counters,
     pub trace: Trace,
     /// The last number used for a forwarded request.
-    pub numbers: u64,
+    pub last_request_number: u64,
     pub healed_at: Option<Time>,
     /// When a member last used local fallback.
-    pub alone_at: Time,
+    pub last_fallback_at: Time,
     pub is_over: bool,
 }
 
@@ -151,30 +151,30 @@ impl World {
     fn new(seed: u64, print: bool) -> Self {
         let mut rng = Rng::with_seed(seed);
         let swarm = Swarm::draw(&mut rng);
-        let place = |number| Place {
+        let node = |number| Node {
             name: format!("r-{number}"),
             speed: swarm.speed(&mut rng),
-            life: 0,
+            generation: 0,
             paused_until: 0,
             process: None,
         };
-        let places: Vec<Place> = (0..swarm.members).map(place).collect();
+        let nodes: Vec<Node> = (0..swarm.members).map(node).collect();
         World {
-            steady: Network::new(places.len(), Odds::default(), true),
-            loose: Network::new(places.len(), swarm.network, true),
-            away: vec![None; places.len()],
+            reliable: Network::new(nodes.len(), FaultRates::default(), true),
+            lossy: Network::new(nodes.len(), swarm.network, true),
+            missing_since: vec![None; nodes.len()],
             rules: swarm.rules(),
             queue: Queue::default(),
             ring: Ring::default(),
-            roots: BTreeSet::new(),
+            shard_keys: BTreeSet::new(),
             oracle: Oracle::new(swarm.is_exact(), swarm.has_room()),
             counters: Counters::default(),
             trace: Trace::new(print),
-            numbers: 0,
+            last_request_number: 0,
             healed_at: None,
-            alone_at: 0,
+            last_fallback_at: 0,
             is_over: false,
-            places,
+            nodes,
             swarm,
             rng,
         }
@@ -184,11 +184,11 @@ impl World {
         let swarm = format!("{:?}", self.swarm);
         self.trace
             .event(0, &[fingerprint(swarm.as_bytes())], || swarm);
-        for at in 0..self.places.len() {
+        for at in 0..self.nodes.len() {
             let pause = self.rng.u64(..ms(20));
             self.queue.at(pause, Event::Start { at });
         }
-        self.queue.at(BEGIN, Event::Look);
+        self.queue.at(BEGIN, Event::EvictionCheck);
         self.queue.at(BEGIN, Event::Client);
         self.queue.at(BEGIN + ms(200), Event::Fault);
         let end = BEGIN + self.swarm.faults_for;
@@ -199,42 +199,42 @@ impl World {
         self.queue.now()
     }
 
-    fn take(&mut self, event: Event) {
-        if let Some((at, life)) = self.whose(&event) {
-            let place = &self.places[at];
+    fn dispatch(&mut self, event: Event) {
+        if let Some((at, life)) = self.target(&event) {
+            let node = &self.nodes[at];
             // A paused process handles its events later, in the same order.
-            if place.paused_until > self.now() {
-                let until = place.paused_until;
+            if node.paused_until > self.now() {
+                let until = node.paused_until;
                 return self.queue.at(until, event);
             }
-            if place.life != life || place.process.is_none() {
+            if node.generation != life || node.process.is_none() {
                 return;
             }
         }
         match event {
             Event::Read { at, life } => self.read(at, life),
-            Event::Shown { at, life, asked } => self.shown(at, life, asked),
-            Event::Ring {
+            Event::ServeRead { at, life, asked } => self.serve_read(at, life, asked),
+            Event::ReadResponse {
                 at,
                 life,
                 asked,
                 ring,
-            } => self.learn(at, life, asked, ring),
+            } => self.on_read_response(at, life, asked, ring),
             Event::Change(command) => self.change(command),
-            Event::Look => self.look(),
+            Event::EvictionCheck => self.evict_missing(),
             Event::HandOver { at, .. } => self.hand_over(at),
-            Event::Copy { at, life } => self.copy(at, life),
+            Event::Replicate { at, life } => self.replicate(at, life),
             Event::Tick { at, life } => self.tick(at, life),
-            Event::Deliver { at, from, frame } => self.hear(at, from, frame),
+            Event::Deliver { at, from, frame } => self.on_frame(at, from, frame),
             Event::Client => self.client(),
-            Event::Ask { at, life, request } => self.ask(at, life, request),
-            Event::Together { at, request, .. } => self.ask_together(at, request),
-            Event::Late { at, number, .. } => self.is_late(at, number),
+            Event::Request { at, life, request } => self.handle_request(at, life, request),
+            Event::RetryRound { at, request, .. } => self.run_round(at, request),
+            Event::Timeout { at, number, .. } => self.on_timeout(at, number),
             Event::Start { at } => self.start(at),
             Event::Fault => self.fault(),
-            Event::Mend => {
-                self.steady.mend();
-                self.loose.mend();
+            Event::Heal => {
+                self.reliable.restore_links();
+                self.lossy.restore_links();
             }
             Event::EndOfFaults => self.end_faults(),
             Event::Check => self.check(),
@@ -242,50 +242,50 @@ impl World {
     }
 
     /// The node and generation that an event is for. `None` for events that belong to no process.
-    fn whose(&self, event: &Event) -> Option<(usize, u64)> {
+    fn target(&self, event: &Event) -> Option<(usize, u64)> {
         match event {
             Event::Read { at, life }
-            | Event::Ring { at, life, .. }
+            | Event::ReadResponse { at, life, .. }
             | Event::HandOver { at, life }
-            | Event::Copy { at, life }
+            | Event::Replicate { at, life }
             | Event::Tick { at, life }
-            | Event::Ask { at, life, .. }
-            | Event::Together { at, life, .. }
-            | Event::Late { at, life, .. } => Some((*at, *life)),
-            Event::Deliver { at, .. } => Some((*at, self.places[*at].life)),
+            | Event::Request { at, life, .. }
+            | Event::RetryRound { at, life, .. }
+            | Event::Timeout { at, life, .. } => Some((*at, *life)),
+            Event::Deliver { at, .. } => Some((*at, self.nodes[*at].generation)),
             _ => None,
         }
     }
 
     fn start(&mut self, at: usize) {
-        if self.places[at].process.is_some() {
+        if self.nodes[at].process.is_some() {
             return;
         }
         let now = self.now();
-        let drawn = (self.rng.u64(1..), self.rng.u64(..HOURS));
-        let place = &mut self.places[at];
-        place.start(now, drawn, self.swarm.most);
-        let life = place.life;
+        let drawn = (self.rng.u64(1..), self.rng.u64(..MAX_CLOCK_OFFSET));
+        let node = &mut self.nodes[at];
+        node.start(now, drawn, self.swarm.max_counters);
+        let life = node.generation;
         self.trace.event(now, &[7, at as u64, drawn.0], || {
-            format!("{} starts", self.places[at].name)
+            format!("{} starts", self.nodes[at].name)
         });
         self.queue.at(now, Event::Read { at, life });
         let pause = self.rng.u64(..ms(100));
         self.queue.after(pause, Event::Tick { at, life });
-        self.queue.after(pause, Event::Copy { at, life });
+        self.queue.after(pause, Event::Replicate { at, life });
     }
 
     /// Kills a process and discards its state.
     pub fn kill(&mut self, at: usize) {
         let now = self.now();
-        let place = &mut self.places[at];
-        place.paused_until = 0;
-        if let Some(process) = place.process.take() {
-            let lost = self.oracle.forgets(process.id());
+        let node = &mut self.nodes[at];
+        node.paused_until = 0;
+        if let Some(process) = node.process.take() {
+            let lost = self.oracle.on_exit(process.id());
             self.counters
                 .add_if("counters lost with their owner", lost > 0);
             self.trace
-                .event(now, &[8, at as u64], || format!("{} dies", place.name));
+                .event(now, &[8, at as u64], || format!("{} dies", node.name));
         }
     }
 
@@ -297,29 +297,32 @@ impl World {
     }
 
     fn client(&mut self) {
-        let at = self.rng.usize(..self.places.len());
+        let at = self.rng.usize(..self.nodes.len());
         // Daily counters would soon fill a small table.
         let domains = &DOMAINS[usize::from(!self.swarm.has_room())..];
         let domain = domains[self.rng.usize(..domains.len())];
         let tenant = self.rng.u32(..self.swarm.tenants).to_string();
         let user = self.rng.u32(..self.swarm.users).to_string();
         let entries = [("tenant", tenant.as_str()), ("user", user.as_str())];
-        let ask = Ask {
+        let descriptor = Descriptor {
             domain,
             entries: &entries,
             cost: if self.rng.u8(..8) == 0 { 2 } else { 1 },
-            act: Act::Take,
-            own: None,
+            action: Action::Consume,
+            limit_override: None,
         };
         let mut claims = Vec::new();
-        self.rules.claim(0, &ask, &mut claims);
-        self.roots.extend(claims.iter().map(|claim| claim.root));
-        self.roots.iter().for_each(|root| self.judge_owners(*root));
-        let place = &self.places[at];
-        if place.process.as_ref().is_some_and(|it| it.has_begun) {
-            let (life, begun) = (place.life, self.now());
+        self.rules.claim(0, &descriptor, &mut claims);
+        self.shard_keys
+            .extend(claims.iter().map(|claim| claim.shard_key));
+        self.shard_keys
+            .iter()
+            .for_each(|root| self.check_single_owner(*root));
+        let node = &self.nodes[at];
+        if node.process.as_ref().is_some_and(|it| it.has_joined) {
+            let (life, begun) = (node.generation, self.now());
             let request = Request { claims, begun };
-            self.queue.at(begun, Event::Ask { at, life, request });
+            self.queue.at(begun, Event::Request { at, life, request });
         }
         let pause = self.rng.u64(..2 * self.swarm.think);
         self.queue.after(pause, Event::Client);
@@ -327,30 +330,30 @@ impl World {
 
     /// Sends on the reliable network.
     pub fn send(&mut self, at: usize, to: &str, frame: Frame) {
-        self.carry(at, to, frame, true);
+        self.transmit(at, to, frame, true);
     }
 
     /// Sends on the lossy network.
-    pub fn tell(&mut self, at: usize, to: &str, notice: &Notice) {
-        let frame = Frame::Said(notice.encode(), Carried::new());
-        self.carry(at, to, frame, false);
+    pub fn send_lossy(&mut self, at: usize, to: &str, notice: &Notification) {
+        let frame = Frame::Message(notice.encode(), UsageInFlight::new());
+        self.transmit(at, to, frame, false);
     }
 
-    fn carry(&mut self, from: usize, to: &str, frame: Frame, is_steady: bool) {
+    fn transmit(&mut self, from: usize, to: &str, frame: Frame, is_reliable: bool) {
         let now = self.now();
-        let Some(at) = self.places.iter().position(|place| place.name == to) else {
+        let Some(at) = self.nodes.iter().position(|node| node.name == to) else {
             panic!("member {from} sends to {to}, which does not exist")
         };
-        let network = match is_steady {
-            true => &mut self.steady,
-            false => &mut self.loose,
+        let network = match is_reliable {
+            true => &mut self.reliable,
+            false => &mut self.lossy,
         };
         let counters = &mut self.counters;
         let arrivals = network.arrivals(from, at, now, &mut self.rng, |odd| {
             counters.add(match odd {
-                Odd::Lost => "messages lost",
-                Odd::Twice => "messages delivered twice",
-                Odd::Late => "messages delivered after newer ones",
+                MessageFault::Lost => "messages lost",
+                MessageFault::Duplicated => "messages delivered twice",
+                MessageFault::Reordered => "messages delivered after newer ones",
             });
         });
         for time in arrivals {

@@ -13,9 +13,9 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::names::program;
+use crate::nameserver::program;
 use crate::progress::Progress;
-use crate::{AtWork, Workload};
+use crate::{RunningWorkload, Workload};
 
 const CLIENTS: &str = include_str!("clients.py");
 /// Debian's Python, for which python3-redis is installed.
@@ -25,7 +25,7 @@ const PYTHON: &str = "/usr/bin/python3";
 #[derive(Clone, Debug, Default)]
 pub struct Clients {
     /// Each client's pause between writes.
-    pub rest: Duration,
+    pub pause: Duration,
     /// The DNS server to use instead of the system's.
     pub nameserver: Option<IpAddr>,
 }
@@ -41,9 +41,9 @@ struct Writers {
 }
 
 impl Workload for Clients {
-    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn AtWork>> {
+    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn RunningWorkload>> {
         let mut child = program(PYTHON, self.nameserver)
-            .args(["-c", CLIENTS, &self.rest.as_secs_f64().to_string()])
+            .args(["-c", CLIENTS, &self.pause.as_secs_f64().to_string()])
             .args(addresses(&endpoints)?)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -51,13 +51,13 @@ impl Workload for Clients {
             .spawn()?;
         let lines = BufReader::new(child.stdout.take().context("its output")?).lines();
         let progress = Progress::begin();
-        let told = Arc::clone(&progress);
+        let reported = Arc::clone(&progress);
         let reader = std::thread::spawn(move || {
             let mut last = String::new();
             for line in lines.map_while(Result::ok) {
                 let (writes, waited) = line.split_once(' ').unwrap_or_default();
                 if let (Ok(writes), Ok(waited)) = (writes.parse(), waited.parse::<f64>()) {
-                    told.count(writes, (waited * 1e6) as u64);
+                    reported.count(writes, (waited * 1e6) as u64);
                 }
                 last = line;
             }
@@ -72,7 +72,7 @@ impl Workload for Clients {
     }
 }
 
-impl AtWork for Writers {
+impl RunningWorkload for Writers {
     /// Clients discover members from the cluster. These addresses are for one that has lost all of them.
     fn set_endpoints(&self, endpoints: Vec<String>) {
         let mut input = self.input.lock().unwrap_or_else(PoisonError::into_inner);
@@ -95,7 +95,7 @@ impl AtWork for Writers {
         self.progress.longest_without_writes(from, to)
     }
 
-    fn judge(mut self: Box<Self>, _: &[String], _: &Runtime) -> Result<String> {
+    fn check(mut self: Box<Self>, _: &[String], _: &Runtime) -> Result<String> {
         let mut input = self.input.lock().unwrap_or_else(PoisonError::into_inner);
         drop(input.take());
         drop(input);
@@ -105,8 +105,8 @@ impl AtWork for Writers {
         let last = last.map_err(|_| anyhow!("a thread panicked"))?;
         let verdict: Value = serde_json::from_str(&last).with_context(|| last.clone())?;
         let keys = verdict["keys"].as_u64().unwrap_or(0);
-        let sound = json!({ "keys": keys, "lost": [], "invented": [] });
-        ensure!(keys > 0 && verdict == sound, "{verdict}");
+        let expected = json!({ "keys": keys, "lost": [], "invented": [] });
+        ensure!(keys > 0 && verdict == expected, "{verdict}");
         Ok(format!("{keys} keys have what was acknowledged"))
     }
 }

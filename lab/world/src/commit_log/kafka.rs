@@ -51,7 +51,7 @@ impl Kafka {
             maven.args(["-q", "-B", "-f"]).arg(file);
             maven.args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
             maven.arg(format!("-DoutputDirectory={}", part.display()));
-            said("Maven", maven)?;
+            run_command("Maven", maven)?;
             std::fs::rename(part, &libraries)?;
         }
         Ok(Self { libraries })
@@ -69,7 +69,7 @@ impl Kafka {
     /// # Errors
     /// It cannot start, or exits with an error.
     pub fn run(&self, class: &str, arguments: &[&str]) -> Result<String> {
-        said(class, self.java(class, arguments))
+        run_command(class, self.java(class, arguments))
     }
 
     /// Starts Kafka brokers with the heap size of Kafka's start script and CommitLog's default partition count.
@@ -104,12 +104,12 @@ impl Kafka {
     }
 }
 
-fn said(name: &str, mut command: Command) -> Result<String> {
+fn run_command(name: &str, mut command: Command) -> Result<String> {
     let ended = command.output().with_context(|| name.to_owned())?;
-    let said = String::from_utf8_lossy(&ended.stdout).into_owned();
-    let why = String::from_utf8_lossy(&ended.stderr);
-    ensure!(ended.status.success(), "{name}: {said}{why}");
-    Ok(said)
+    let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    ensure!(ended.status.success(), "{name}: {stdout}{stderr}");
+    Ok(stdout)
 }
 
 /// Running Kafka-protocol broker processes, killed on drop.
@@ -128,7 +128,7 @@ impl Brokers {
     /// # Errors
     /// They do not start serving.
     pub fn start(commands: Vec<(String, Command)>) -> Result<Self> {
-        let (begun, mut brokers, mut addresses) = (Instant::now(), Self::default(), Vec::new());
+        let (started, mut brokers, mut addresses) = (Instant::now(), Self::default(), Vec::new());
         for (address, mut command) in commands {
             command.stdin(Stdio::null()).stdout(Stdio::null());
             let process = command.stderr(Stdio::null()).spawn();
@@ -137,13 +137,13 @@ impl Brokers {
             addresses.push(address);
         }
         for address in addresses {
-            while greet(&address).is_err() {
-                ensure!(begun.elapsed() < DEADLINE, "{address} does not serve");
+            while probe(&address).is_err() {
+                ensure!(started.elapsed() < DEADLINE, "{address} does not serve");
                 std::thread::sleep(Duration::from_millis(10));
             }
             brokers.address = address;
         }
-        brokers.started_in = begun.elapsed();
+        brokers.started_in = started.elapsed();
         Ok(brokers)
     }
 
@@ -164,7 +164,7 @@ impl Drop for Brokers {
 }
 
 /// Sends ApiVersions, because a port may be open long before the broker responds.
-fn greet(address: &str) -> std::io::Result<()> {
+fn probe(address: &str) -> std::io::Result<()> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(DEADLINE))?;
     stream.write_all(&[0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 0, 0, 0])?;

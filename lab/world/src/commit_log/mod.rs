@@ -1,9 +1,9 @@
 //! The CommitLog test workload: kcat produces and consumes increasing numbers, and a checker verifies that each is stored exactly
 //! once and in order.
 
+mod checker;
 pub(crate) mod fixture;
 mod kafka;
-mod witness;
 mod writer;
 
 use std::net::IpAddr;
@@ -16,11 +16,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::runtime::Runtime;
 
-use self::witness::Witness;
+use self::checker::LiveChecker;
 use self::writer::Writer;
-use crate::names::program;
+use crate::nameserver::program;
 use crate::progress::Progress;
-use crate::{AtWork, Workload};
+use crate::{RunningWorkload, Workload};
 
 pub use kafka::{Brokers, Kafka};
 
@@ -30,75 +30,78 @@ pub const TOPIC: &str = "numbers";
 #[derive(Clone, Debug)]
 pub struct Numbers {
     /// The pause after every 100 records.
-    pub rest: Duration,
+    pub pause: Duration,
     /// The DNS server; `None` uses the system resolver.
     pub nameserver: Option<IpAddr>,
     /// How often the high watermark is polled.
-    pub looks_every: Duration,
+    pub poll_interval: Duration,
 }
 
 impl Default for Numbers {
     fn default() -> Self {
         Self {
             // The checker keeps every record.
-            rest: Duration::from_millis(2),
+            pause: Duration::from_millis(2),
             nameserver: None,
-            looks_every: Duration::from_millis(100),
+            poll_interval: Duration::from_millis(100),
         }
     }
 }
 
 /// The running workload.
-struct Written {
+struct RunningLoad {
     writer: Writer,
-    witness: Witness,
+    checker: LiveChecker,
     progress: Arc<Progress>,
     addresses: Arc<Mutex<String>>,
     nameserver: Option<IpAddr>,
-    over: Arc<AtomicBool>,
-    looks: Option<JoinHandle<()>>,
+    stop: Arc<AtomicBool>,
+    poller: Option<JoinHandle<()>>,
 }
 
 impl Workload for Numbers {
-    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn AtWork>> {
+    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn RunningWorkload>> {
         let Self {
-            rest,
+            pause,
             nameserver,
-            looks_every,
+            poll_interval,
         } = self;
         let first = addresses(&endpoints)?;
-        let witness = Witness::default();
-        let writer = Writer::start(&first, rest, nameserver, witness.clone())?;
-        let (progress, over) = (Progress::begin(), Arc::<AtomicBool>::default());
+        let checker = LiveChecker::default();
+        let writer = Writer::start(&first, pause, nameserver, checker.clone())?;
+        let (progress, stop) = (Progress::begin(), Arc::<AtomicBool>::default());
         let addresses = Arc::new(Mutex::new(first));
-        let (told, until, whom) = (progress.clone(), over.clone(), addresses.clone());
-        let follower = witness.clone();
-        let looks = std::thread::spawn(move || {
+        let (told, until, bootstrap) = (progress.clone(), stop.clone(), addresses.clone());
+        let follower = checker.clone();
+        let poller = std::thread::spawn(move || {
             while !until.load(Ordering::Relaxed) {
-                let whom = whom.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                let bootstrap = bootstrap
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .clone();
                 // A failed poll says nothing about progress.
-                if let Ok(end) = end(&whom, nameserver) {
+                if let Ok(end) = high_watermark(&bootstrap, nameserver) {
                     told.count(end, 0);
                     // The final check fails if the consumer never started.
-                    let _ = follower.follow(&whom, nameserver);
+                    let _ = follower.start_consumer(&bootstrap, nameserver);
                 }
-                std::thread::sleep(looks_every);
+                std::thread::sleep(poll_interval);
             }
-            follower.dismiss();
+            follower.stop_consumer();
         });
-        Ok(Box::new(Written {
+        Ok(Box::new(RunningLoad {
             writer,
-            witness,
+            checker,
             progress,
             addresses,
             nameserver,
-            over,
-            looks: Some(looks),
+            stop,
+            poller: Some(poller),
         }))
     }
 }
 
-impl AtWork for Written {
+impl RunningWorkload for RunningLoad {
     /// Only the poller and the consumer need them: the producer discovers brokers through metadata.
     fn set_endpoints(&self, endpoints: Vec<String>) {
         if let Ok(now) = addresses(&endpoints) {
@@ -122,24 +125,24 @@ impl AtWork for Written {
         self.progress.longest_without_writes(from, to)
     }
 
-    fn judge(mut self: Box<Self>, endpoints: &[String], _: &Runtime) -> Result<String> {
+    fn check(mut self: Box<Self>, endpoints: &[String], _: &Runtime) -> Result<String> {
         let written = self.writer.finish()?;
-        self.over.store(true, Ordering::Relaxed);
-        let looks = self.looks.take().map(JoinHandle::join);
+        self.stop.store(true, Ordering::Relaxed);
+        let poller = self.poller.take().map(JoinHandle::join);
         ensure!(
-            looks.is_some_and(|ended| ended.is_ok()),
+            poller.is_some_and(|ended| ended.is_ok()),
             "a thread panicked"
         );
-        self.witness
-            .judge(&addresses(endpoints)?, self.nameserver, written)
+        self.checker
+            .check(&addresses(endpoints)?, self.nameserver, written)
     }
 }
 
 /// Stops the poller and the consumer if a test fails.
-impl Drop for Written {
+impl Drop for RunningLoad {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
-        self.witness.dismiss();
+        self.stop.store(true, Ordering::Relaxed);
+        self.checker.stop_consumer();
     }
 }
 
@@ -151,9 +154,9 @@ fn addresses(endpoints: &[String]) -> Result<String> {
 }
 
 /// The high watermark, which is the number of acknowledged records.
-fn end(addresses: &str, nameserver: Option<IpAddr>) -> Result<u64> {
-    let mut asked: Command = program("kcat", nameserver);
-    asked.args([
+fn high_watermark(addresses: &str, nameserver: Option<IpAddr>) -> Result<u64> {
+    let mut kcat: Command = program("kcat", nameserver);
+    kcat.args([
         "-b",
         addresses,
         "-Q",
@@ -162,8 +165,8 @@ fn end(addresses: &str, nameserver: Option<IpAddr>) -> Result<u64> {
         "-m",
         "1",
     ]);
-    let said = asked.stderr(Stdio::null()).output()?.stdout;
-    let said = String::from_utf8(said)?;
-    let offset = said.trim().rsplit(' ').next().context("an offset")?;
-    offset.parse().with_context(|| said.clone())
+    let stdout = kcat.stderr(Stdio::null()).output()?.stdout;
+    let stdout = String::from_utf8(stdout)?;
+    let offset = stdout.trim().rsplit(' ').next().context("an offset")?;
+    offset.parse().with_context(|| stdout.clone())
 }

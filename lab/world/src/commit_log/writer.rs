@@ -11,13 +11,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::TOPIC;
-use super::witness::Witness;
-use crate::names::program;
+use super::checker::LiveChecker;
+use crate::nameserver::program;
 
 /// Limit on unacknowledged records, which gives backpressure.
 const IN_FLIGHT: &str = "queue.buffering.max.messages=1000";
 /// Short timeouts, so that requests to a partitioned broker are retried on the new leader.
-const PATIENCE: [&str; 6] = [
+const TIMEOUT_ARGS: [&str; 6] = [
     "-X",
     "socket.timeout.ms=3000",
     "-X",
@@ -27,26 +27,26 @@ const PATIENCE: [&str; 6] = [
     "socket.connection.setup.timeout.ms=3000",
 ];
 /// Records between pauses.
-const AT_A_TIME: u64 = 100;
+const RECORDS_PER_PAUSE: u64 = 100;
 
 /// An idempotent kcat producer that writes increasing numbers and retries until each is acknowledged.
 pub struct Writer {
     child: Child,
     numbers: Option<JoinHandle<std::io::Result<u64>>>,
     listener: Option<JoinHandle<()>>,
-    over: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
 }
 
 impl Writer {
     pub fn start(
         addresses: &str,
-        rest: Duration,
+        pause: Duration,
         nameserver: Option<IpAddr>,
-        witness: Witness,
+        checker: LiveChecker,
     ) -> Result<Self> {
         let mut child = program("kcat", nameserver)
             .args(["-b", addresses, "-P", "-t", TOPIC, "-p", "0", "-E", "-vv"])
-            .args(PATIENCE)
+            .args(TIMEOUT_ARGS)
             .args(["-X", "enable.idempotence=true", "-X", IN_FLIGHT])
             .args(["-X", "reconnect.backoff.max.ms=200"])
             .stdin(Stdio::piped())
@@ -54,20 +54,20 @@ impl Writer {
             .spawn()
             .context("please install kcat")?;
         let input = child.stdin.take().context("kcat has no stdin")?;
-        let told = child.stderr.take().context("kcat has no stderr")?;
-        let over = Arc::<AtomicBool>::default();
-        let until = Arc::clone(&over);
+        let reports = child.stderr.take().context("kcat has no stderr")?;
+        let stop = Arc::<AtomicBool>::default();
+        let until = Arc::clone(&stop);
         Ok(Self {
             child,
-            numbers: Some(std::thread::spawn(move || write(input, rest, &until))),
-            listener: Some(std::thread::spawn(move || witness.listen(told))),
-            over,
+            numbers: Some(std::thread::spawn(move || write(input, pause, &until))),
+            listener: Some(std::thread::spawn(move || checker.listen(reports))),
+            stop,
         })
     }
 
     /// Stops the producer and returns the number of records written. All of them are acknowledged.
     pub fn finish(&mut self) -> Result<u64> {
-        self.over.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
         let numbers = self.numbers.take().and_then(|numbers| numbers.join().ok());
         let numbers = numbers.context("a thread panicked")?;
         let ended = self.child.wait()?;
@@ -81,21 +81,21 @@ impl Writer {
 /// Stops the producer if a test fails.
 impl Drop for Writer {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-fn write(input: ChildStdin, rest: Duration, over: &AtomicBool) -> std::io::Result<u64> {
+fn write(input: ChildStdin, pause: Duration, stop: &AtomicBool) -> std::io::Result<u64> {
     let mut input = BufWriter::new(input);
     let mut next = 0_u64;
-    while !over.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) {
         writeln!(input, "{next}")?;
         next += 1;
-        if !rest.is_zero() && next.is_multiple_of(AT_A_TIME) {
+        if !pause.is_zero() && next.is_multiple_of(RECORDS_PER_PAUSE) {
             input.flush()?;
-            std::thread::sleep(rest);
+            std::thread::sleep(pause);
         }
     }
     input.flush()?;

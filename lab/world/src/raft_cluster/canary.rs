@@ -10,7 +10,7 @@ use crate::{Load, condition};
 
 /// Only catches hangs. The operator itself waits a minute for a pod that does not start.
 const DEADLINE: Duration = Duration::from_secs(240);
-const EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The working build, as `cargo xtask variants` names it.
 pub const GOOD: &str = "next";
@@ -31,7 +31,7 @@ pub fn image(build: &str) -> String {
 }
 
 /// A resource on a host that has the images.
-pub trait Site {
+pub trait CanaryHost {
     /// The resource as it is now.
     fn resource(&self) -> Result<Value>;
 
@@ -39,7 +39,7 @@ pub trait Site {
     fn pods(&self) -> Result<Value>;
 
     /// Sets these fields of its spec.
-    fn ask_for(&mut self, spec: &Value) -> Result<()>;
+    fn patch(&mut self, spec: &Value) -> Result<()>;
 
     /// Kills the operator with SIGKILL. It is then restarted.
     fn kill_operator(&mut self) -> Result<()>;
@@ -47,27 +47,27 @@ pub trait Site {
 
 /// When the operator is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Moment {
+pub enum KillPoint {
     /// A pod has the build.
-    Begun,
+    Started,
     /// The canary is being analysed, or was seen to be unhealthy.
-    Judged,
+    Analysed,
     /// The verdict is recorded in the status.
     Decided,
 }
 
-impl Moment {
+impl KillPoint {
     /// One for each of the soak's runs.
-    pub const ALL: [Self; 3] = [Self::Begun, Self::Judged, Self::Decided];
+    pub const ALL: [Self; 3] = [Self::Started, Self::Analysed, Self::Decided];
 
     fn of(progress: &Value) -> Self {
         let noted = ["counted", "analysisRun", "ails"];
         if progress["phase"] == "RolledBack" || progress["step"] == 1 {
             Self::Decided
         } else if noted.iter().any(|field| !progress[field].is_null()) {
-            Self::Judged
+            Self::Analysed
         } else {
-            Self::Begun
+            Self::Started
         }
     }
 }
@@ -75,11 +75,11 @@ impl Moment {
 /// Rolls builds out to a resource under client load.
 pub struct Canary<'a> {
     /// The host of the resource.
-    pub site: &'a mut dyn Site,
+    pub host: &'a mut dyn CanaryHost,
     /// Its clients.
     pub load: &'a Load,
     /// When the operator is killed, once for each build.
-    pub kills: Moment,
+    pub kill_at: KillPoint,
 }
 
 impl Canary<'_> {
@@ -87,7 +87,7 @@ impl Canary<'_> {
     ///
     /// # Errors
     /// The build stays, reaches a second pod, or is rolled back for another reason.
-    pub fn is_taken_back(&mut self, (build, why): (&str, &str)) -> Result<()> {
+    pub fn expect_rollback(&mut self, (build, why): (&str, &str)) -> Result<()> {
         let (resource, pods) = self.follow(build, "0.3.0", |resource, pods| {
             let is_told = condition(resource, "Degraded").is_some_and(|it| it.1 == "RolledBack");
             let stable = &resource["status"]["stable"]["image"];
@@ -101,7 +101,10 @@ impl Canary<'_> {
         ensure!(pods == 1, "{pods} pods had {build}");
         let told = progress(&resource)["message"].as_str().context("why")?;
         println!("{build}: {told}");
-        ensure!(told.contains(why), "{build} was rolled back for another reason: {told}");
+        ensure!(
+            told.contains(why),
+            "{build} was rolled back for another reason: {told}"
+        );
         Ok(())
     }
 
@@ -109,7 +112,7 @@ impl Canary<'_> {
     ///
     /// # Errors
     /// The build does not reach all members.
-    pub fn goes_through(&mut self) -> Result<()> {
+    pub fn expect_promotion(&mut self) -> Result<()> {
         let (resource, _) = self.follow(GOOD, "0.2.0", |resource, _| {
             let is_ready = condition(resource, "Ready").is_some_and(|it| it.0 == "True");
             is_ready || progress(resource)["phase"] == "RolledBack"
@@ -127,7 +130,7 @@ impl Canary<'_> {
         is_over: impl Fn(&Value, &[Value]) -> bool,
     ) -> Result<(Value, usize)> {
         let image = image(build);
-        self.site.ask_for(&json!({
+        self.host.patch(&json!({
             "image": image, "version": version,
             "resources": { "limits": { "memory": "512Mi" } },
             "rollout": { "steps": [{ "members": 1, "analyseSeconds": 20 }] },
@@ -135,16 +138,20 @@ impl Canary<'_> {
             "slo": { "availability": "98%", "latency": "95%" },
         }))?;
         let asked = Instant::now();
-        let (mut had_it, mut begun, mut kills) = (BTreeSet::new(), None, Some(self.kills));
+        let (mut had_it, mut begun, mut kills) = (BTreeSet::new(), None, Some(self.kill_at));
         loop {
-            std::thread::sleep(EVERY);
-            let (pods, resource) = (self.site.pods()?, self.site.resource()?);
+            std::thread::sleep(POLL_INTERVAL);
+            let (pods, resource) = (self.host.pods()?, self.host.resource()?);
             let (pods, progress) = (
                 pods["items"].as_array().context("pods")?,
                 progress(&resource),
             );
             let goes_on = asked.elapsed() < DEADLINE && progress["phase"] != "Paused";
-            ensure!(goes_on, "the rollout of {build} did not finish: {}", resource["status"]);
+            ensure!(
+                goes_on,
+                "the rollout of {build} did not finish: {}",
+                resource["status"]
+            );
             let have_it = pods.iter().filter(|pod| *image_of(pod) == image);
             had_it.extend(have_it.map(|pod| pod["metadata"]["uid"].to_string()));
             if had_it.is_empty() {
@@ -157,14 +164,14 @@ impl Canary<'_> {
             let away =
                 resource["spec"]["members"].as_u64().context("members")? - stay.count() as u64;
             ensure!(away <= 1, "{build}: {away} members are down at once");
-            if kills.take_if(|at| Moment::of(progress) >= *at).is_some() {
-                self.site.kill_operator()?;
+            if kills.take_if(|at| KillPoint::of(progress) >= *at).is_some() {
+                self.host.kill_operator()?;
             } else if kills.is_none() && is_over(&resource, pods) {
                 let what = format!(
                     "{build} from its first pod on, operator killed when {:?}",
-                    self.kills
+                    self.kill_at
                 );
-                self.load.tell(&what, begun);
+                self.load.report(&what, begun);
                 return Ok((resource, had_it.len()));
             }
         }

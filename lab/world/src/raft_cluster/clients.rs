@@ -25,7 +25,7 @@ pub struct ClientOptions {
     /// How many keys they share.
     pub keys: u64,
     /// The pause between a client's operations.
-    pub rest: Duration,
+    pub pause: Duration,
     /// The request timeout, after which the outcome counts as unknown.
     pub timeout: Duration,
     /// The random seed.
@@ -36,11 +36,11 @@ pub struct ClientOptions {
 
 impl Default for ClientOptions {
     fn default() -> Self {
-        let (rest, timeout) = (Duration::from_millis(4), Duration::from_secs(2));
+        let (pause, timeout) = (Duration::from_millis(4), Duration::from_secs(2));
         Self {
             clients: 8,
             keys: 40,
-            rest,
+            pause,
             timeout,
             seed: 1,
             trust: None,
@@ -56,7 +56,7 @@ pub struct Clients {
     tasks: Vec<JoinHandle<()>>,
 }
 
-struct One {
+struct Worker {
     number: u64,
     options: ClientOptions,
     http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
@@ -84,7 +84,7 @@ impl Clients {
         let http = Client::builder(TokioExecutor::new()).build(connector);
         let tasks = (0..options.clients)
             .map(|number| {
-                let mut one = One {
+                let mut worker = Worker {
                     number,
                     options: options.clone(),
                     http: http.clone(),
@@ -98,8 +98,8 @@ impl Clients {
                 let stop = stop.clone();
                 tokio::spawn(async move {
                     while !stop.load(Ordering::Relaxed) {
-                        one.operate().await;
-                        tokio::time::sleep(one.options.rest).await;
+                        worker.operate().await;
+                        tokio::time::sleep(worker.options.pause).await;
                     }
                 })
             })
@@ -138,7 +138,7 @@ impl Clients {
     }
 }
 
-impl One {
+impl Worker {
     async fn operate(&mut self) {
         let endpoint = {
             let all = self

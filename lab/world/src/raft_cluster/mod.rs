@@ -1,9 +1,9 @@
 //! The RaftCluster workload: register clients, and a linearizability check of their history.
 
 pub mod canary;
+mod checker;
 mod clients;
 pub(crate) mod fixture;
-mod judge;
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 
 pub use clients::{ClientOptions, Clients};
 
-use crate::{AtWork, Member, Up, Workload};
+use crate::{Member, RunningWorkload, Up, Workload};
 
 /// The kind's name on the command line.
 pub const KIND: &str = "raftclusters";
@@ -40,14 +40,14 @@ struct Registers {
 }
 
 impl Workload for ClientOptions {
-    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn AtWork>> {
+    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
         let options = self.clone();
         let clients = runtime.block_on(async { Clients::start(endpoints, self) })?;
         Ok(Box::new(Registers { clients, options }))
     }
 }
 
-impl AtWork for Registers {
+impl RunningWorkload for Registers {
     fn set_endpoints(&self, endpoints: Vec<String>) {
         self.clients.set_endpoints(endpoints);
     }
@@ -68,18 +68,18 @@ impl AtWork for Registers {
         self.clients.recorder().longest_without_writes(from, to)
     }
 
-    fn judge(self: Box<Self>, endpoints: &[String], runtime: &Runtime) -> Result<String> {
+    fn check(self: Box<Self>, endpoints: &[String], runtime: &Runtime) -> Result<String> {
         let Self { clients, options } = *self;
         let recorder = runtime.block_on(clients.stop());
         for (reader, endpoint) in (1000..).zip(endpoints) {
             for key in (0..options.keys).map(key) {
                 let invoked = recorder.now();
-                let found = judge::read(endpoint, options.trust.as_ref(), &key)?;
+                let found = checker::read(endpoint, options.trust.as_ref(), &key)?;
                 let (member, outcome) = (Some(endpoint.clone()), Outcome::Done(found));
                 recorder.record(reader, member, &key, Action::Read, invoked, outcome);
             }
         }
-        judge::judge(&recorder.operations())
+        checker::check(&recorder.operations())
     }
 }
 

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::progress::Progress;
-use crate::{AtWork, Workload};
+use crate::{RunningWorkload, Workload};
 
 /// Each user's limit per hour.
 pub const LIMIT: usize = 12;
@@ -107,37 +107,40 @@ pub fn add(sum: &mut [usize], more: &[usize]) {
 
 /// The workload's settings.
 #[derive(Clone, Debug, Default)]
-pub struct Questions {
+pub struct RateLimitWorkload {
     /// The pause between batches.
-    pub rest: Duration,
+    pub pause: Duration,
     /// The most members that crash or are partitioned during the run.
     pub faults: usize,
 }
 
 /// The running client.
-struct Asked {
+struct RunningClient {
     faults: usize,
     progress: Arc<Progress>,
     endpoints: Arc<Mutex<Vec<String>>>,
-    over: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
     /// Returns the allowed counts by user.
-    asks: Option<JoinHandle<Vec<usize>>>,
+    thread: Option<JoinHandle<Vec<usize>>>,
 }
 
-impl Workload for Questions {
-    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn AtWork>> {
-        let Self { rest, faults } = self;
+impl Workload for RateLimitWorkload {
+    fn start(self, endpoints: Vec<String>, _: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+        let Self { pause, faults } = self;
         let (progress, over) = (Progress::begin(), Arc::<AtomicBool>::default());
         let endpoints = Arc::new(Mutex::new(endpoints));
-        let (told, until, whom) = (progress.clone(), over.clone(), endpoints.clone());
+        let (told, until, targets) = (progress.clone(), over.clone(), endpoints.clone());
         let asks = std::thread::spawn(move || {
             let (mut sum, mut answers) = (vec![0; USERS], 0);
             for round in 0_usize.. {
                 if until.load(Ordering::Relaxed) {
                     break;
                 }
-                let whom = whom.lock().unwrap_or_else(PoisonError::into_inner).clone();
-                let one = whom.get(round % whom.len().max(1)).cloned();
+                let targets = targets
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .clone();
+                let one = targets.get(round % targets.len().max(1)).cloned();
                 // A failed request counts as not allowed.
                 if let Ok(more) = allowed(one.as_slice(), 1)
                     && one.is_some()
@@ -146,21 +149,21 @@ impl Workload for Questions {
                     answers += USERS as u64;
                     told.count(answers, 0);
                 }
-                std::thread::sleep(rest);
+                std::thread::sleep(pause);
             }
             sum
         });
-        Ok(Box::new(Asked {
+        Ok(Box::new(RunningClient {
             faults,
             progress,
             endpoints,
-            over,
-            asks: Some(asks),
+            stop: over,
+            thread: Some(asks),
         }))
     }
 }
 
-impl AtWork for Asked {
+impl RunningWorkload for RunningClient {
     fn set_endpoints(&self, endpoints: Vec<String>) {
         *self
             .endpoints
@@ -182,9 +185,13 @@ impl AtWork for Asked {
         self.progress.longest_without_writes(from, to)
     }
 
-    fn judge(mut self: Box<Self>, endpoints: &[String], _: &Runtime) -> Result<String> {
-        self.over.store(true, Ordering::Relaxed);
-        let asks = self.asks.take().context("the client was already stopped")?.join();
+    fn check(mut self: Box<Self>, endpoints: &[String], _: &Runtime) -> Result<String> {
+        self.stop.store(true, Ordering::Relaxed);
+        let asks = self
+            .thread
+            .take()
+            .context("the client was already stopped")?
+            .join();
         let mut sum = asks.map_err(|_| anyhow!("a thread panicked"))?;
         let first = endpoints.get(..1).context("a member")?;
         add(&mut sum, &allowed(first, LIMIT)?);
@@ -205,8 +212,8 @@ impl AtWork for Asked {
 }
 
 /// Stops the client, even if the test failed.
-impl Drop for Asked {
+impl Drop for RunningClient {
     fn drop(&mut self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
     }
 }

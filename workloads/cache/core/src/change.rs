@@ -69,7 +69,7 @@ pub enum Change<'a> {
 /// A frame or change that cannot be decoded or applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("corrupt replication frame")]
-pub struct Damaged;
+pub struct CorruptFrame;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -79,14 +79,14 @@ const FLUSH: u8 = 4;
 const DROP: u8 = 5;
 
 /// The size of a frame's length prefix.
-const HEAD: usize = 4;
+const HEADER_LEN: usize = 4;
 /// The buffer capacity that survives [`Journal::clear`].
-const KEPT: usize = 512 << 10;
+const RETAINED_CAPACITY: usize = 512 << 10;
 
 /// A buffer of changes in execution order. The changes of one request form one frame.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
-    is_on: bool,
+    is_enabled: bool,
     bytes: Vec<u8>,
     /// The start of the open frame.
     open: Option<usize>,
@@ -97,17 +97,17 @@ pub struct Journal {
 }
 
 impl Journal {
-    pub(crate) fn new(is_on: bool) -> Self {
+    pub(crate) fn new(is_enabled: bool) -> Self {
         Self {
-            is_on,
+            is_enabled,
             ..Self::default()
         }
     }
 
     /// A journal that appends to existing bytes.
-    pub(crate) fn onto(bytes: Vec<u8>) -> Self {
+    pub(crate) fn appending_to(bytes: Vec<u8>) -> Self {
         Self {
-            is_on: true,
+            is_enabled: true,
             bytes,
             ..Self::default()
         }
@@ -128,8 +128,8 @@ impl Journal {
     }
 
     /// Whether changes are recorded.
-    pub(crate) fn is_on(&self) -> bool {
-        self.is_on
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.is_enabled
     }
 
     /// The size of the open frame, excluding deletions.
@@ -155,7 +155,7 @@ impl Journal {
     /// Marks a slot as changed.
     #[inline]
     pub(crate) fn touch(&mut self, slot: u16) {
-        if self.is_on {
+        if self.is_enabled {
             self.touched.push(slot);
         }
     }
@@ -164,37 +164,37 @@ impl Journal {
     pub fn clear(&mut self) {
         self.bytes.clear();
         // Release the capacity that a large value needed.
-        self.bytes.shrink_to(KEPT);
+        self.bytes.shrink_to(RETAINED_CAPACITY);
         self.touched.clear();
-        self.touched.shrink_to(KEPT / 8);
+        self.touched.shrink_to(RETAINED_CAPACITY / 8);
     }
 
     /// Ends the frame of a request, if it changed anything.
-    pub(crate) fn close(&mut self) {
+    pub(crate) fn end_frame(&mut self) {
         if let Some(start) = self.open.take() {
-            let length = (self.bytes.len() - start - HEAD) as u32;
-            self.bytes[start..start + HEAD].copy_from_slice(&length.to_le_bytes());
+            let length = (self.bytes.len() - start - HEADER_LEN) as u32;
+            self.bytes[start..start + HEADER_LEN].copy_from_slice(&length.to_le_bytes());
             self.deleted = 0;
         }
     }
 
     /// Stops recording, for example while a replica applies frames. Returns the previous state.
     pub(crate) fn pause(&mut self) -> bool {
-        std::mem::replace(&mut self.is_on, false)
+        std::mem::replace(&mut self.is_enabled, false)
     }
 
-    pub(crate) fn resume(&mut self, was_on: bool) {
-        self.is_on = was_on;
+    pub(crate) fn resume(&mut self, was_enabled: bool) {
+        self.is_enabled = was_enabled;
     }
 
     /// Starts a change and returns the buffer; `None` if recording is off.
     fn begin(&mut self, tag: u8, database: u8) -> Option<&mut Vec<u8>> {
-        if !self.is_on {
+        if !self.is_enabled {
             return None;
         }
         if self.open.is_none() {
             self.open = Some(self.bytes.len());
-            self.bytes.extend_from_slice(&[0; HEAD]);
+            self.bytes.extend_from_slice(&[0; HEADER_LEN]);
         }
         self.bytes.push(tag | database << 4);
         Some(&mut self.bytes)
@@ -227,15 +227,15 @@ impl Journal {
     pub(crate) fn splice(&mut self, database: u8, key: &[u8], range: &Range<usize>, bytes: &[u8]) {
         if let Some(out) = self.begin(SPLICE, database) {
             write_bytes(out, key);
-            write_number(out, range.start as u64);
-            write_number(out, range.len() as u64);
+            write_varint(out, range.start as u64);
+            write_varint(out, range.len() as u64);
             write_bytes(out, bytes);
         }
     }
 
     /// Appends an already encoded change.
     fn copy(&mut self, raw: &[u8]) {
-        if let (Some((tag, rest)), true) = (raw.split_first(), self.is_on) {
+        if let (Some((tag, rest)), true) = (raw.split_first(), self.is_enabled) {
             self.begin(tag & 0x0f, tag >> 4);
             self.bytes.extend_from_slice(rest);
         }
@@ -248,10 +248,10 @@ impl Journal {
 
     pub(crate) fn drop_slots(&mut self, slots: &Slots) {
         if let Some(out) = self.begin(DROP, 0) {
-            write_number(out, slots.ranges().count() as u64);
+            write_varint(out, slots.ranges().count() as u64);
             for range in slots.ranges() {
-                write_number(out, range.start.into());
-                write_number(out, range.end.into());
+                write_varint(out, range.start.into());
+                write_varint(out, range.end.into());
             }
         }
         self.touch_all(slots.iter());
@@ -259,7 +259,7 @@ impl Journal {
 }
 
 /// LEB128: seven bits per byte, lowest first.
-fn write_number(out: &mut Vec<u8>, mut number: u64) {
+fn write_varint(out: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -268,12 +268,12 @@ fn write_number(out: &mut Vec<u8>, mut number: u64) {
 }
 
 fn write_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    write_number(out, bytes.len() as u64);
+    write_varint(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
 fn write_expiry(out: &mut Vec<u8>, expires: Option<Millis>) {
-    write_number(out, expires.unwrap_or(0));
+    write_varint(out, expires.unwrap_or(0));
 }
 
 /// The changes of one request, or a part of a snapshot. A frame is applied atomically.
@@ -282,13 +282,13 @@ pub struct Frame<'a>(&'a [u8]);
 
 impl<'a> Frame<'a> {
     /// Decodes the changes in order.
-    pub fn changes(self) -> impl Iterator<Item = Result<Change<'a>, Damaged>> {
+    pub fn changes(self) -> impl Iterator<Item = Result<Change<'a>, CorruptFrame>> {
         let mut rest = self.0;
         std::iter::from_fn(move || {
             if rest.is_empty() {
                 return None;
             }
-            let change = read_change(&mut rest).ok_or(Damaged);
+            let change = read_change(&mut rest).ok_or(CorruptFrame);
             if change.is_err() {
                 rest = &[];
             }
@@ -317,7 +317,7 @@ impl<'a> Iterator for Frames<'a> {
     type Item = Frame<'a>;
 
     fn next(&mut self) -> Option<Frame<'a>> {
-        let (head, rest) = self.0.split_first_chunk::<HEAD>()?;
+        let (head, rest) = self.0.split_first_chunk::<HEADER_LEN>()?;
         let (frame, rest) = rest.split_at_checked(u32::from_le_bytes(*head) as usize)?;
         self.0 = rest;
         Some(Frame(frame))
@@ -325,7 +325,7 @@ impl<'a> Iterator for Frames<'a> {
 }
 
 /// The slots that these frames change, with duplicates.
-pub(crate) fn touched(bytes: &[u8]) -> Vec<u16> {
+pub(crate) fn touched_slots(bytes: &[u8]) -> Vec<u16> {
     let changes = frames(bytes).flat_map(Frame::changes).map_while(Result::ok);
     let mut touched = Vec::new();
     changes.for_each(|change| match change {
@@ -340,7 +340,7 @@ pub(crate) fn touched(bytes: &[u8]) -> Vec<u16> {
 }
 
 /// Keeps only the changes to some slots. A flush becomes a drop of those slots.
-pub(crate) fn only(bytes: &[u8], slots: &Slots) -> Vec<u8> {
+pub(crate) fn filter_slots(bytes: &[u8], slots: &Slots) -> Vec<u8> {
     let mut journal = Journal::new(true);
     for Frame(frame) in frames(bytes) {
         let mut rest = frame;
@@ -367,7 +367,7 @@ pub(crate) fn only(bytes: &[u8], slots: &Slots) -> Vec<u8> {
                 }
             }
         }
-        journal.close();
+        journal.end_frame();
     }
     journal.into_bytes()
 }
@@ -395,8 +395,8 @@ fn read_change<'a>(from: &mut &'a [u8]) -> Option<Change<'a>> {
         SPLICE => Change::Splice {
             database,
             key: read_bytes(from)?,
-            offset: usize::try_from(read_number(from)?).ok()?,
-            removed: usize::try_from(read_number(from)?).ok()?,
+            offset: usize::try_from(read_varint(from)?).ok()?,
+            removed: usize::try_from(read_varint(from)?).ok()?,
             bytes: read_bytes(from)?,
         },
         FLUSH => Change::Flush { database },
@@ -413,7 +413,7 @@ fn read_byte(from: &mut &[u8]) -> Option<u8> {
     Some(*byte)
 }
 
-fn read_number(from: &mut &[u8]) -> Option<u64> {
+fn read_varint(from: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..64).step_by(7) {
         let byte = read_byte(from)?;
@@ -426,20 +426,20 @@ fn read_number(from: &mut &[u8]) -> Option<u64> {
 }
 
 fn read_bytes<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(read_number(from)?).ok()?;
+    let length = usize::try_from(read_varint(from)?).ok()?;
     let (bytes, rest) = from.split_at_checked(length)?;
     *from = rest;
     Some(bytes)
 }
 
 fn read_expiry(from: &mut &[u8]) -> Option<Option<Millis>> {
-    Some(Some(read_number(from)?).filter(|at| *at != 0))
+    Some(Some(read_varint(from)?).filter(|at| *at != 0))
 }
 
 fn read_slots(from: &mut &[u8]) -> Option<Slots> {
     let mut slots = Slots::none();
-    for _ in 0..read_number(from)? {
-        let (start, end) = (read_number(from)?, read_number(from)?);
+    for _ in 0..read_varint(from)? {
+        let (start, end) = (read_varint(from)?, read_varint(from)?);
         if start >= end || end > SLOTS.into() {
             return None;
         }
@@ -455,17 +455,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_hold_what_was_noted_together() {
+    fn a_frame_groups_its_changes() {
         let mut journal = Journal::new(true);
         journal.delete(3, b"a");
         journal.expire(0, b"b", Some(1 << 40));
-        journal.close();
-        journal.close();
+        journal.end_frame();
+        journal.end_frame();
         journal.splice(0, b"c", &(300..301), b"xyz");
         journal.flush(9);
         let slots: Slots = [1, 2, 700].into_iter().collect();
         journal.drop_slots(&slots);
-        journal.close();
+        journal.end_frame();
         let mut found = frames(journal.bytes());
         let changes = |frame: Frame<'_>| format!("{:?}", frame.changes().collect::<Vec<_>>());
         let first = found.next().map(changes).unwrap();
@@ -497,13 +497,13 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_frame_is_left() {
+    fn a_partial_frame_is_not_consumed() {
         let mut journal = Journal::new(true);
         journal.delete(0, b"a");
-        journal.close();
+        journal.end_frame();
         let whole = journal.bytes().len();
         journal.delete(0, b"b");
-        journal.close();
+        journal.end_frame();
         for end in whole..2 * whole {
             let mut found = frames(&journal.bytes()[..end]);
             assert_eq!(

@@ -14,9 +14,10 @@ mod planted;
 mod session;
 pub mod slot;
 
-pub use change::{Damaged, Journal};
+pub use change::{CorruptFrame, Journal};
 pub use engine::{
-    DATABASES, Dump, Engine, HotKey, Ledger, Outcome, Scout, Section, Settings, Statistics, Wait,
+    DATABASES, Engine, HotKey, MemoryUsage, Outcome, Prefetcher, Section, Settings, Snapshot,
+    Statistics, Wait,
 };
 pub use eviction::Eviction;
 pub use memory::Kind;

@@ -6,35 +6,35 @@ quorate_planted::bugs! {
     /// The lease is checked when a command arrives, not when its reply is sent.
     RepliesWithoutLease,
     /// The controller does not allow for clock drift when it waits for a lease to expire.
-    DriftForgotten,
+    IgnoresClockDrift,
     /// A new controller promotes immediately, ignoring the leases that its predecessor granted.
-    RulerDoesNotWait,
+    NewControllerSkipsLeaseWait,
     /// A controller grants leases from its local map, without a linearizable read.
-    DeposedRulerGrants,
+    DeposedControllerGrants,
     /// The map accepts decisions from earlier controller epochs.
-    AnyReignDecides,
+    NoControllerFencing,
     /// Any replica may be promoted, in sync or not (Redis' `CLUSTER FAILOVER TAKEOVER`).
-    PromotesAnybody,
+    PromotesOutOfSyncReplica,
     /// Incarnations are ignored: a primary that restarts empty wipes its replicas (Redis without persistence).
-    NameIsEnough,
+    IgnoresIncarnation,
     /// A replica keeps applying the previous primary's frames.
-    OlderEpochTaken,
+    AppliesOlderEpoch,
     /// A write is acknowledged once any replica has it, not all failover candidates.
     AcknowledgedByAny,
     /// The primary waits for a replica only once the map lists it in sync, not from the proposal on.
-    JoinsAfterTheFact,
+    IgnoresProposedInSync,
     /// A diverged replica gets a partial resync, because only its offset is compared.
     ResumesByOffset,
     /// Snapshot chunks overtake earlier frames of the replication stream.
-    CopyOvertakesFrames,
+    SnapshotOvertakesFrames,
     /// When the backlog overruns a snapshot, only the changed slots are resent, not the rest of the snapshot.
-    RestOfCopyForgotten,
+    RestOfSnapshotForgotten,
     /// The source keeps serving slots while their migration commits.
     SlotsStayOpen,
     /// A node is released as soon as the layout drops it (pods scaled in before their slots have migrated).
-    NodesGoBeforeTheirKeys,
+    ScalesInBeforeMigration,
     /// A late, older layout replaces a newer one.
-    OlderLayoutTaken,
+    AcceptsOlderLayout,
     /// A primary that has resigned resumes when an earlier lease grant arrives.
-    TakesItsShardBack,
+    ResumesAfterResigning,
 }

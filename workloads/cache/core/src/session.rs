@@ -12,7 +12,7 @@ pub struct Session {
     /// The RESP version.
     pub version: Version,
     /// Whether the client has authenticated.
-    pub is_known: bool,
+    pub is_authenticated: bool,
     /// Whether READONLY allows possibly stale reads from replicas.
     pub readonly: bool,
     /// The name from CLIENT SETNAME.
@@ -24,26 +24,26 @@ pub struct Session {
     /// The number of replicas that had the client's writes before EXEC. A WAIT in the transaction returns it.
     pub replicas: usize,
     pub(crate) transaction: Option<Transaction>,
-    pub(crate) watched: Weighed<Watch>,
-    pub(crate) replies: Replies,
+    pub(crate) watched: SizedVec<Watch>,
+    pub(crate) reply_mode: ReplyMode,
 }
 
 /// The requests queued since MULTI.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transaction {
-    pub requests: Weighed<Request>,
+    pub requests: SizedVec<Request>,
     /// Whether a request was refused, so that EXEC fails.
-    pub is_refused: bool,
+    pub is_aborted: bool,
 }
 
 /// A vector that tracks its memory use, which is read after every request.
 #[derive(Clone, Debug)]
-pub(crate) struct Weighed<T> {
+pub(crate) struct SizedVec<T> {
     items: Vec<T>,
     bytes: usize,
 }
 
-impl<T> Default for Weighed<T> {
+impl<T> Default for SizedVec<T> {
     fn default() -> Self {
         Self {
             items: Vec::new(),
@@ -52,18 +52,18 @@ impl<T> Default for Weighed<T> {
     }
 }
 
-impl<T> Weighed<T> {
+impl<T> SizedVec<T> {
     /// The allocator's overhead per item.
     const OVERHEAD: usize = 48;
 
     /// The memory of one item that owns `bytes` of heap.
-    pub fn weight(bytes: usize) -> usize {
+    pub fn item_bytes(bytes: usize) -> usize {
         bytes + size_of::<T>() + Self::OVERHEAD
     }
 
     /// Appends an item that owns `bytes` of heap.
     pub fn push(&mut self, bytes: usize, item: T) {
-        self.bytes += Self::weight(bytes);
+        self.bytes += Self::item_bytes(bytes);
         self.items.push(item);
     }
 
@@ -79,7 +79,7 @@ impl<T> Weighed<T> {
 
 /// The mode set by CLIENT REPLY.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Replies {
+pub(crate) enum ReplyMode {
     #[default]
     On,
     /// Skip the next request's reply.
@@ -100,7 +100,7 @@ impl Session {
 
     /// Whether CLIENT REPLY suppresses the next request's reply.
     pub fn is_silent(&self) -> bool {
-        matches!(self.replies, Replies::Skip | Replies::Off)
+        matches!(self.reply_mode, ReplyMode::Skip | ReplyMode::Off)
     }
 
     /// Whether it is between MULTI and EXEC.
@@ -109,16 +109,16 @@ impl Session {
     }
 
     /// Makes the open transaction, if any, fail at EXEC.
-    pub fn spoil(&mut self) {
+    pub fn abort_transaction(&mut self) {
         if let Some(transaction) = &mut self.transaction {
-            transaction.is_refused = true;
+            transaction.is_aborted = true;
         }
     }
 
     /// Discards the transaction and all watches.
     pub fn discard(&mut self) {
         self.transaction = None;
-        self.watched = Weighed::default();
+        self.watched = SizedVec::default();
     }
 
     /// The heap memory in use.

@@ -8,17 +8,17 @@ pub const SLOTS: u16 = 16384;
 
 /// The slot of a key: the CRC16 of its hash tag, modulo [`SLOTS`].
 pub fn of(key: &[u8]) -> u16 {
-    crc16(tag(key)) % SLOTS
+    crc16(hash_tag(key)) % SLOTS
 }
 
 /// The text between the first `{` and the next `}`, or the whole key if that is missing or empty.
-fn tag(key: &[u8]) -> &[u8] {
+fn hash_tag(key: &[u8]) -> &[u8] {
     let Some(open) = key.iter().position(|byte| *byte == b'{') else {
         return key;
     };
-    let behind = &key[open + 1..];
-    match behind.iter().position(|byte| *byte == b'}') {
-        Some(length @ 1..) => &behind[..length],
+    let after = &key[open + 1..];
+    match after.iter().position(|byte| *byte == b'}') {
+        Some(length @ 1..) => &after[..length],
         _ => key,
     }
 }
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_lie_where_redis_puts_them() {
+    fn key_slots_match_redis() {
         // By `CLUSTER KEYSLOT` of Redis 7.0.
         let cases: [(&str, u16); 8] = [
             ("", 0),
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_is_told_in_ranges() {
+    fn a_slot_set_converts_to_ranges() {
         let slots: Slots = [0, 1, 2, 64, 16382, 16383, 16384].into_iter().collect();
         assert_eq!(
             slots.ranges().collect::<Vec<_>>(),

@@ -89,22 +89,22 @@ async fn run(load: Rc<Load>) -> io::Result<()> {
             // A saturating record does not resize the histogram, so size it for one hour.
             micros: Histogram::new_with_max(3_600_000_000, 3).map_err(io::Error::other)?,
             missed: VecDeque::new(),
-            tally: Tally::default(),
+            counts: Counts::default(),
         });
     }
     let start = Instant::now();
     let clients = connections.into_iter();
     let clients: Vec<_> = clients.map(|one| spawn_local(one.run(start))).collect();
     let mut micros = Histogram::<u64>::new(3).map_err(io::Error::other)?;
-    let mut all = Tally::default();
+    let mut all = Counts::default();
     for client in clients {
-        let (own, tally) = client.await??;
+        let (own, counts) = client.await??;
         micros.add(own).map_err(io::Error::other)?;
-        all.requests += tally.requests;
-        all.gets += tally.gets;
-        all.hits += tally.hits;
+        all.requests += counts.requests;
+        all.gets += counts.gets;
+        all.hits += counts.hits;
     }
-    let told = json!({
+    let summary = json!({
         "requests": all.requests,
         "perSecond": all.requests as f64 / start.elapsed().as_secs_f64(),
         "p50": micros.value_at_quantile(0.5),
@@ -112,14 +112,14 @@ async fn run(load: Rc<Load>) -> io::Result<()> {
         "p999": micros.value_at_quantile(0.999),
         "hits": all.hits as f64 / all.gets.max(1) as f64,
     });
-    writeln!(io::stdout(), "{told}")
+    writeln!(io::stdout(), "{summary}")
 }
 
 /// The key distribution.
 struct Keys {
     count: usize,
     /// The cumulative probability of each key; empty for a uniform distribution.
-    shares: Vec<f64>,
+    cdf: Vec<f64>,
 }
 
 impl Keys {
@@ -135,20 +135,20 @@ impl Keys {
             let sum = shares.last().copied().unwrap_or(1.0);
             shares.iter_mut().for_each(|share| *share /= sum);
         }
-        Self { count, shares }
+        Self { count, cdf: shares }
     }
 
     fn next(&self, rng: &mut Rng) -> usize {
-        if self.shares.is_empty() {
+        if self.cdf.is_empty() {
             return rng.usize(..self.count);
         }
         let chance = rng.f64();
-        self.shares.partition_point(|share| *share < chance)
+        self.cdf.partition_point(|share| *share < chance)
     }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Tally {
+struct Counts {
     requests: u64,
     gets: u64,
     hits: u64,
@@ -163,16 +163,16 @@ struct Client {
     micros: Histogram<u64>,
     /// Keys that are to be set.
     missed: VecDeque<usize>,
-    tally: Tally,
+    counts: Counts,
 }
 
 impl Client {
-    async fn run(mut self, start: Instant) -> io::Result<(Histogram<u64>, Tally)> {
+    async fn run(mut self, start: Instant) -> io::Result<(Histogram<u64>, Counts)> {
         let load = Rc::clone(&self.load);
         let end = start + Duration::from_secs_f64(load.seconds);
         let value = vec![b'v'; load.bytes];
         let mut own = (self.number..load.keys).step_by(load.clients);
-        let (mut request, mut asked) = (Vec::new(), Vec::new());
+        let (mut request, mut sent) = (Vec::new(), Vec::new());
         let mut reply = Vec::with_capacity(1 << 16);
         for turn in 0u64.. {
             let mut from = Instant::now();
@@ -190,7 +190,7 @@ impl Client {
                 break;
             }
             request.clear();
-            asked.clear();
+            sent.clear();
             for _ in 0..load.pipeline {
                 let (key, is_get) = match load.what {
                     What::Fill => match own.next() {
@@ -205,25 +205,29 @@ impl Client {
                     },
                 };
                 load.protocol
-                    .ask(&mut request, key, (!is_get).then_some(&value))?;
-                asked.push((key, is_get));
+                    .encode_request(&mut request, key, (!is_get).then_some(&value))?;
+                sent.push((key, is_get));
             }
-            if asked.is_empty() {
+            if sent.is_empty() {
                 break;
             }
             self.stream.write_all(&request).await?;
-            self.listen(&mut reply, &asked).await?;
+            self.read_replies(&mut reply, &sent).await?;
             self.micros
-                .saturating_record_n(from.elapsed().as_micros() as u64, asked.len() as u64);
+                .saturating_record_n(from.elapsed().as_micros() as u64, sent.len() as u64);
         }
-        Ok((self.micros, self.tally))
+        Ok((self.micros, self.counts))
     }
 
-    async fn listen(&mut self, reply: &mut Vec<u8>, asked: &[(usize, bool)]) -> io::Result<()> {
+    async fn read_replies(
+        &mut self,
+        reply: &mut Vec<u8>,
+        sent: &[(usize, bool)],
+    ) -> io::Result<()> {
         let mut at = 0;
-        for (key, is_get) in asked {
+        for (key, is_get) in sent {
             let found = loop {
-                match self.load.protocol.answer(&reply[at..], *is_get)? {
+                match self.load.protocol.parse_reply(&reply[at..], *is_get)? {
                     Some((length, found)) => {
                         at += length;
                         break found;
@@ -234,9 +238,9 @@ impl Client {
                     None => {}
                 }
             };
-            self.tally.requests += 1;
-            self.tally.gets += u64::from(*is_get);
-            self.tally.hits += u64::from(*is_get && found);
+            self.counts.requests += 1;
+            self.counts.gets += u64::from(*is_get);
+            self.counts.hits += u64::from(*is_get && found);
             if *is_get && !found && self.load.what == What::Aside {
                 self.missed.push_back(*key);
             }
@@ -248,7 +252,12 @@ impl Client {
 
 impl Protocol {
     /// Encodes a get, or a set if there is a value.
-    fn ask(self, to: &mut Vec<u8>, key: usize, value: Option<&Vec<u8>>) -> io::Result<()> {
+    fn encode_request(
+        self,
+        to: &mut Vec<u8>,
+        key: usize,
+        value: Option<&Vec<u8>>,
+    ) -> io::Result<()> {
         match (self, value) {
             (Self::Redis, None) => write!(to, "*2\r\n$3\r\nGET\r\n$16\r\nkey:{key:012}\r\n")?,
             (Self::Redis, Some(value)) => {
@@ -271,12 +280,12 @@ impl Protocol {
     }
 
     /// The length of the next reply and whether it is a hit; `None` if it is incomplete.
-    fn answer(self, bytes: &[u8], is_get: bool) -> io::Result<Option<(usize, bool)>> {
+    fn parse_reply(self, bytes: &[u8], is_get: bool) -> io::Result<Option<(usize, bool)>> {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
             return Ok(None);
         };
         let line = bytes[..end].trim_ascii_end();
-        let strange = || io::Error::other(format!("answered: {}", line.escape_ascii()));
+        let unexpected = || io::Error::other(format!("answered: {}", line.escape_ascii()));
         let (length, rest) = match (self, line) {
             (Self::Redis, b"+OK") | (Self::Memcached, b"STORED") if !is_get => {
                 return Ok(Some((end + 1, true)));
@@ -292,12 +301,12 @@ impl Protocol {
                 line.rsplit(|byte| *byte == b' ').next().unwrap_or_default(),
                 7,
             ),
-            _ => return Err(strange()),
+            _ => return Err(unexpected()),
         };
         let length = std::str::from_utf8(length)
             .ok()
             .and_then(|text| text.parse::<usize>().ok());
-        let whole = end + 1 + length.ok_or_else(strange)? + rest;
+        let whole = end + 1 + length.ok_or_else(unexpected)? + rest;
         Ok((bytes.len() >= whole).then_some((whole, true)))
     }
 }

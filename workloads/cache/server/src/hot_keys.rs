@@ -1,18 +1,18 @@
 //! Live reload of the hot key threshold from the file that the operator writes.
 
-use quorate_node::live_file::LiveFile;
+use quorate_node::watched_file::WatchedFile;
 
-use crate::data::Door;
+use crate::data::DataHandle;
 
 /// Applies each change of the file. A value from CONFIG SET holds until the next change.
-pub async fn watch(mut file: LiveFile, door: Door) {
+pub async fn watch(mut file: WatchedFile, handle: DataHandle) {
     loop {
-        let said = file.next().await;
-        match said.and_then(|text| read(&text)) {
+        let content = file.next().await;
+        match content.and_then(|text| parse(&text)) {
             Ok(requests) => {
-                let told = door.run(move |desk| desk.set_hot_key_requests(requests));
+                let applied = handle.run(move |context| context.set_hot_key_requests(requests));
                 // An error means that the data thread has ended.
-                let _ = told.await;
+                let _ = applied.await;
             }
             Err(error) => {
                 let file = file.path().display();
@@ -22,7 +22,7 @@ pub async fn watch(mut file: LiveFile, door: Door) {
     }
 }
 
-fn read(text: &str) -> Result<u32, String> {
+fn parse(text: &str) -> Result<u32, String> {
     let text = text.trim();
     text.parse().map_err(|error| format!("`{text}`: {error}"))
 }
@@ -39,14 +39,14 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::data::{Answer, Limits, Metrics, Options, open, start};
+    use crate::data::{Limits, Metrics, Options, RespValue, job_channel, start};
 
     #[tokio::test]
-    async fn the_member_goes_by_what_the_file_says() {
-        let (door, errands) = open();
+    async fn the_threshold_follows_the_file() {
+        let (handle, jobs) = job_channel();
         let options = Options {
-            place: None,
-            errands,
+            cluster: None,
+            jobs,
             engine: quorate_cache_core::Settings::default(),
             limits: Limits {
                 clients: 1,
@@ -55,7 +55,7 @@ mod tests {
                 request: 1024,
                 output: 1024,
             },
-            resident: None,
+            rss: None,
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),
@@ -66,15 +66,18 @@ mod tests {
         let file = format!("quorate-hot-keys-{}", std::process::id());
         let file = std::env::temp_dir().join(file);
         std::fs::write(&file, "7\n").unwrap();
-        let watched = tokio::spawn(watch(LiveFile::new(file.clone()), door.clone()));
+        let watched = tokio::spawn(watch(WatchedFile::new(file.clone()), handle.clone()));
         for expected in ["7", "9"] {
             loop {
                 let request = Request::of(["CONFIG", "GET", "hot-key-requests"]);
-                let said = door.run(move |desk| desk.ask(&request)).await.unwrap();
-                let Answer::List(said) = said else {
-                    panic!("{said:?}");
+                let content = handle
+                    .run(move |context| context.execute(&request))
+                    .await
+                    .unwrap();
+                let RespValue::Array(content) = content else {
+                    panic!("{content:?}");
                 };
-                if said[1] == Answer::Value(expected.into()) {
+                if content[1] == RespValue::Bulk(expected.into()) {
                     break;
                 }
                 sleep(Duration::from_millis(50)).await;
@@ -82,10 +85,10 @@ mod tests {
             std::fs::write(&file, "9").unwrap();
         }
         std::fs::remove_file(&file).unwrap();
-        assert!(read("many").is_err());
+        assert!(parse("many").is_err());
         watched.abort();
-        drop((door, watched.await));
+        drop((handle, watched.await));
         stop.cancel();
-        running.ended().await.unwrap();
+        running.join().await.unwrap();
     }
 }

@@ -11,7 +11,7 @@ mod hot_keys;
 mod http;
 mod member;
 mod settings;
-mod vitals;
+mod status;
 
 use std::process::ExitCode;
 

@@ -7,87 +7,95 @@ use std::time::Duration;
 use anyhow::Context;
 use prometheus::Registry;
 use quorate_group::admin::Admin;
-use quorate_node::about::About;
 use quorate_node::address::own_names;
-use quorate_node::conn::Demand;
-use quorate_node::descriptors::Descriptors;
-use quorate_node::faces::{FEW_CONNECTIONS, FEW_DESCRIPTORS, Face, Faces};
+use quorate_node::conn::ClientAuth;
+use quorate_node::fd_limit::FdLimit;
 use quorate_node::health::{Health, Heartbeat};
-use quorate_node::http::callers::Callers;
-use quorate_node::live_file::LiveFile;
+use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_node::http_listeners::{
+    ADMIN_MAX_CONNECTIONS, ADMIN_MAX_FDS, HttpListener, HttpListeners,
+};
+use quorate_node::member_info::MemberInfo;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::{self, Tls};
+use quorate_node::watched_file::WatchedFile;
 use quorate_node::{listen, metrics, password, telemetry};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{self, Government, Place, Shares};
-use crate::data::{self, Limits, Metrics, Options, Resident};
+use crate::cluster::{self, AdminApi, ClusterContext, MetadataGroup};
+use crate::data::{self, Limits, Metrics, Options, RssSampler};
 use crate::http::Api;
 use crate::settings::{MemberSettings, Mode};
-use crate::vitals::MemberVitals;
+use crate::status::CacheStatusSource;
 use crate::{FEATURE_LEVEL, KIND, VERSION, hot_keys};
 
 /// The data thread ticks several times per second. After this long without a tick it counts as stalled.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 
 /// File descriptors for the health and admin listeners and the Raft member's storage.
-const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 256;
+const CLUSTER_FDS: usize = 2 * ADMIN_MAX_FDS + 256;
 /// File descriptors per peer: Raft connections, the bus in both directions, and a stale bus connection after a restart.
-const DESCRIPTORS_OF_MEMBER: usize = 5;
+const FDS_PER_PEER: usize = 5;
 /// Descriptors are reserved for this many members. Larger clusters need a file limit above what clients may use.
-const PROMISED_MEMBERS: usize = 64;
+const RESERVED_PEERS: usize = 64;
 /// The maximum number of HTTP connections. They get at most an eighth of the file limit.
-const MOST_CALLERS: usize = 4096;
-const PARTS: usize = 8;
+const MAX_HTTP_CONNECTIONS: usize = 4096;
+const HTTP_FD_DIVISOR: usize = 8;
 /// One HTTP connection is allowed per this much memory. Its buffers take a third of that.
-const MEMORY_OF_CALLER: u64 = 128 << 10;
+const MEMORY_PER_HTTP_CONNECTION: u64 = 128 << 10;
 /// Once clients are drained, the Raft member only has to transfer its leadership.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of a membership change.
-const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the member until it receives a stop signal.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("cannot install signal handlers")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
-    let clients = open(&settings, "client", settings.client_port).await?;
-    let of_http = open(&settings, "http", settings.http_port).await?;
-    let health = open(&settings, "health", settings.health_port).await?;
+    let clients = bind(&settings, "client", settings.client_port).await?;
+    let http_listener = bind(&settings, "http", settings.http_port).await?;
+    let health = bind(&settings, "health", settings.health_port).await?;
     let registry = metrics::registry(KIND, VERSION)?;
     let in_cluster = settings.mode == Mode::Cluster;
-    let promised = if in_cluster {
-        DESCRIPTORS_OF_CLUSTER + DESCRIPTORS_OF_MEMBER * PROMISED_MEMBERS
+    let reserved = if in_cluster {
+        CLUSTER_FDS + FDS_PER_PEER * RESERVED_PEERS
     } else {
-        FEW_DESCRIPTORS
+        ADMIN_MAX_FDS
     };
-    let descriptors = Descriptors::claim();
-    let callers = MOST_CALLERS.min((settings.memory_bytes / MEMORY_OF_CALLER) as usize);
-    let callers = descriptors.part(settings.max_clients.min(callers), PARTS);
-    let room = descriptors.clients(promised + callers + FEW_DESCRIPTORS, settings.max_clients)?;
-    let faces = Faces::new(tls.clone(), &registry, stop.clone())?;
-    let (place, government) = match in_cluster {
+    let descriptors = FdLimit::raise();
+    let http_connections =
+        MAX_HTTP_CONNECTIONS.min((settings.memory_bytes / MEMORY_PER_HTTP_CONNECTION) as usize);
+    let http_connections =
+        descriptors.share(settings.max_clients.min(http_connections), HTTP_FD_DIVISOR);
+    let max_clients = descriptors.max_clients(
+        reserved + http_connections + ADMIN_MAX_FDS,
+        settings.max_clients,
+    )?;
+    let listeners = HttpListeners::new(tls.clone(), &registry, stop.clone())?;
+    let (context, metadata) = match in_cluster {
         true => {
-            let (place, government) = govern(&settings, tls.clone(), &registry, &faces).await?;
-            (Some(place), Some(government))
+            let (context, metadata) =
+                start_cluster(&settings, tls.clone(), &registry, &listeners).await?;
+            (Some(context), Some(metadata))
         }
         false => (None, None),
     };
 
     let heartbeat = Heartbeat::default();
     let limits = Limits {
-        clients: room,
+        clients: max_clients,
         key: settings.max_key_bytes,
         value: settings.max_value_bytes,
         request: settings.max_request_bytes,
         output: settings.max_output_bytes,
     };
-    let (door, errands) = data::open();
+    let (data_handle, jobs) = data::job_channel();
     let options = Options {
-        place,
-        errands,
+        cluster: context,
+        jobs,
         engine: quorate_cache_core::Settings {
             memory: settings.memory_bytes,
             eviction: settings.eviction.into(),
@@ -102,7 +110,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
                 .transpose()?,
         },
         limits,
-        resident: Some(Resident::open().context("/proc must be mounted")?),
+        rss: Some(RssSampler::open().context("/proc must be mounted")?),
         tls: tls.clone(),
         heartbeat: heartbeat.clone(),
         metrics: Metrics::new(&registry)?,
@@ -111,22 +119,28 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     if let Some(file) = settings.hot_key_requests_file.clone() {
         // The data thread runs until all handles are dropped.
         let (watched, stop) = (
-            hot_keys::watch(LiveFile::new(file), door.clone()),
+            hot_keys::watch(WatchedFile::new(file), data_handle.clone()),
             stop.clone(),
         );
         tokio::spawn(async move { stop.run_until_cancelled(watched).await });
     }
-    let standing = government.as_ref().map(|it| it.standing.clone());
+    let node_status = metadata.as_ref().map(|it| it.node_status.clone());
     let scheme = if tls.is_some() { "https" } else { "http" };
-    faces.serve_frugally(Face {
+    listeners.serve_low_memory(HttpListener {
         name: "http",
-        listener: of_http,
-        demand: Demand::Nothing,
-        callers: settings.callers(),
-        max_connections: callers,
-        routes: Api::new(door, standing, limits, (scheme, settings.http_port)).routes(),
+        listener: http_listener,
+        client_auth: ClientAuth::Disabled,
+        origin_policy: settings.callers(),
+        max_connections: http_connections,
+        routes: Api::new(
+            data_handle,
+            node_status,
+            limits,
+            (scheme, settings.http_port),
+        )
+        .routes(),
     });
-    let about = About {
+    let about = MemberInfo {
         kind: KIND,
         version: VERSION,
         feature_level: FEATURE_LEVEL,
@@ -134,34 +148,34 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         name: settings.name.clone(),
         tls,
     };
-    let seen = Health {
-        member: MemberVitals::new(
+    let health_state = Health {
+        member: CacheStatusSource::new(
             about,
             running.reports.clone(),
-            government.as_ref(),
+            metadata.as_ref(),
             stop.clone(),
         ),
         heartbeat,
         stalled_after: STALLED_AFTER,
         registry: registry.clone(),
     };
-    faces.serve_health(health, seen.router());
+    listeners.serve_health(health, health_state.router());
     tracing::info!(
         version = VERSION,
         name = settings.name,
         cluster = settings.cluster,
         "serving"
     );
-    let patience = settings.drain_timeout();
-    match government {
-        Some(government) => serve_as_one_of_many(running, government, &stop, patience).await?,
-        None => serve(running, &stop, patience, std::future::pending()).await?,
+    let drain_timeout = settings.drain_timeout();
+    match metadata {
+        Some(metadata) => serve_in_cluster(running, metadata, &stop, drain_timeout).await?,
+        None => serve(running, &stop, drain_timeout, std::future::pending()).await?,
     }
     tracing::info!("stopped");
     Ok(())
 }
 
-async fn open(
+async fn bind(
     settings: &MemberSettings,
     name: &'static str,
     port: u16,
@@ -171,48 +185,48 @@ async fn open(
 }
 
 /// Starts the Raft member, the controller and the admin listener.
-async fn govern(
+async fn start_cluster(
     settings: &MemberSettings,
     tls: Option<Arc<Tls>>,
     registry: &Registry,
-    faces: &Faces,
-) -> anyhow::Result<(Place, Government)> {
-    let peers = open(settings, "peer", settings.peer_port).await?;
-    let bus = open(settings, "bus", settings.bus_port).await?;
-    let admin = open(settings, "admin", settings.admin_port).await?;
-    let (place, government) = cluster::start(settings, peers, bus, tls, registry).await?;
-    let group = government.handle.group(cluster::GROUP);
-    let shares = Shares {
+    listeners: &HttpListeners,
+) -> anyhow::Result<(ClusterContext, MetadataGroup)> {
+    let peers = bind(settings, "peer", settings.peer_port).await?;
+    let bus = bind(settings, "bus", settings.bus_port).await?;
+    let admin = bind(settings, "admin", settings.admin_port).await?;
+    let (context, metadata) = cluster::start(settings, peers, bus, tls, registry).await?;
+    let group = metadata.handle.group(cluster::GROUP);
+    let admin_api = AdminApi {
         group: group.clone(),
-        wants: government.wants.clone(),
-        gives_way: Arc::clone(&government.gives_way),
-        standing: government.standing.clone(),
+        layouts: metadata.layouts.clone(),
+        step_down: Arc::clone(&metadata.step_down),
+        node_status: metadata.node_status.clone(),
     };
-    faces.serve(Face {
+    listeners.serve(HttpListener {
         name: "admin",
         listener: admin,
-        demand: Demand::Certificate,
-        callers: Callers::of(
+        client_auth: ClientAuth::Required,
+        origin_policy: OriginPolicy::new(
             own_names(&settings.name, &settings.peer_address),
             Patterns::default(),
             Patterns::default(),
         ),
-        max_connections: FEW_CONNECTIONS,
-        routes: Admin::new(group, ADMIN_PATIENCE)
+        max_connections: ADMIN_MAX_CONNECTIONS,
+        routes: Admin::new(group, ADMIN_TIMEOUT)
             .routes()
-            .merge(shares.routes()),
+            .merge(admin_api.routes()),
     });
-    Ok((place, government))
+    Ok((context, metadata))
 }
 
 /// Waits for a stop signal and drains the clients, or returns the error of `failure`.
 async fn serve(
     running: data::Running,
     stop: &CancellationToken,
-    patience: Duration,
+    drain_timeout: Duration,
     failure: impl Future<Output = anyhow::Error>,
 ) -> anyhow::Result<()> {
-    let mut ended = pin!(running.ended());
+    let mut ended = pin!(running.join());
     tokio::select! {
         ended = &mut ended => {
             ended?;
@@ -220,7 +234,7 @@ async fn serve(
         }
         why = failure => return Err(why),
         () = stop.cancelled() => {
-            drain("replies to clients", patience, async { drop(ended.await) }).await;
+            drain("replies to clients", drain_timeout, async { drop(ended.await) }).await;
         }
     }
     Ok(())
@@ -228,18 +242,18 @@ async fn serve(
 
 /// [`serve`] in cluster mode. Clients are served until the failover is done. The Raft member stops last, because the failover
 /// needs it.
-async fn serve_as_one_of_many(
+async fn serve_in_cluster(
     running: data::Running,
-    government: Government,
+    metadata: MetadataGroup,
     stop: &CancellationToken,
-    patience: Duration,
+    drain_timeout: Duration,
 ) -> anyhow::Result<()> {
-    let Government {
+    let MetadataGroup {
         handle,
         running: mut group,
-        mut standing,
+        mut node_status,
         ..
-    } = government;
+    } = metadata;
     let mut ended = pin!(group.wait());
     let failure = async {
         tokio::select! {
@@ -247,13 +261,13 @@ async fn serve_as_one_of_many(
                 Ok(()) => anyhow::anyhow!("the Raft group exited unexpectedly"),
                 Err(fatal) => fatal.into(),
             },
-            Ok(standing) = standing.wait_for(|standing| standing.ends.is_some()) => {
-                let why = standing.ends.unwrap_or_default();
+            Ok(node_status) = node_status.wait_for(|node_status| node_status.fatal.is_some()) => {
+                let why = node_status.fatal.unwrap_or_default();
                 anyhow::anyhow!("{why}: exiting so that the member is restarted")
             }
         }
     };
-    serve(running, stop, patience, failure).await?;
-    handle.shutdown(LAST_WORDS).await;
+    serve(running, stop, drain_timeout, failure).await?;
+    handle.shutdown(GROUP_SHUTDOWN_TIMEOUT).await;
     Ok(ended.await?)
 }

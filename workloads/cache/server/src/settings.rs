@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_cache_core::Eviction;
-use quorate_node::address::{own_names, peer_address_fault};
-use quorate_node::config::{Faults, Settings, check_limits, check_member};
-use quorate_node::http::callers::Callers;
+use quorate_node::address::{own_names, peer_address_error};
+use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
+use quorate_node::http::origin_policy::OriginPolicy;
 use quorate_node::patterns::Patterns;
 use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::cache as limits;
@@ -167,12 +167,12 @@ impl MemberSettings {
     }
 
     /// The hosts that HTTP requests may name. Without TLS only known names are accepted, which prevents DNS rebinding.
-    pub fn callers(&self) -> Callers {
+    pub fn callers(&self) -> OriginPolicy {
         if self.tls_dir.is_some() {
-            return Callers::of_any_name(Patterns::default());
+            return OriginPolicy::any_host(Patterns::default());
         }
         let names = own_names(&self.name, &self.peer_address);
-        Callers::of(names, self.allowed_hosts.clone(), Patterns::default())
+        OriginPolicy::new(names, self.allowed_hosts.clone(), Patterns::default())
     }
 
     /// The time for in-flight requests to finish at shutdown.
@@ -182,7 +182,7 @@ impl MemberSettings {
 }
 
 impl Settings for MemberSettings {
-    fn check(&self, faults: &mut Faults) {
+    fn check(&self, faults: &mut ConfigErrors) {
         let ports = [
             ("client_port", self.client_port),
             ("http_port", self.http_port),
@@ -196,7 +196,7 @@ impl Settings for MemberSettings {
         if self.mode == Mode::Cluster {
             self.check_cluster(faults);
         }
-        if let Some(fault) = self.allowed_hosts.host_fault() {
+        if let Some(fault) = self.allowed_hosts.host_error() {
             faults.add("allowed_hosts", fault);
         }
         check_limits(self, &limits::LIMITS, &[], faults);
@@ -205,8 +205,8 @@ impl Settings for MemberSettings {
 }
 
 impl MemberSettings {
-    fn check_cluster(&self, faults: &mut Faults) {
-        if let Some(fault) = peer_address_fault(&self.peer_address) {
+    fn check_cluster(&self, faults: &mut ConfigErrors) {
+        if let Some(fault) = peer_address_error(&self.peer_address) {
             faults.add("peer_address", fault);
         }
         if self.data_dir.is_none() {
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn every_limit_is_the_one_of_its_row() {
+    fn defaults_match_the_limits_table() {
         let given = serde_json::to_value(load(&[]).unwrap()).unwrap();
         for limit in limits::LIMITS {
             assert_eq!(given[limit.key()], limit.default, "{}", limit.field);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_is_called_as_in_the_resource() {
+    fn policy_names_match_the_resource() {
         for (given, policy) in [("S3Fifo", Policy::S3Fifo), ("Lru", Policy::Lru)] {
             let settings = load(&[&format!("--eviction={given}")]).unwrap();
             assert_eq!(settings.eviction, policy);
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_named() {
+    fn errors_name_the_invalid_setting() {
         for (more, words) in [
             ("--health-port=6379", "--health-port"),
             ("--memory-bytes=1", "32 MiB"),

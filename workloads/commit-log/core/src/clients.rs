@@ -27,7 +27,7 @@ impl Ticket {
 
 /// The context that a handler needs to respond to a request.
 #[derive(Clone, Debug)]
-pub struct Call {
+pub struct RequestContext {
     /// The request's slot in the response order.
     pub ticket: Ticket,
     /// The API version.
@@ -41,31 +41,31 @@ pub struct Call {
 /// All open connections.
 #[derive(Debug, Default)]
 pub struct Clients {
-    by_id: BTreeMap<ClientId, Owed>,
+    by_id: BTreeMap<ClientId, ResponseQueue>,
     last: ClientId,
     /// Responses that are ready to send.
-    answers: Vec<(ClientId, Frame)>,
+    ready: Vec<(ClientId, Frame)>,
 }
 
 #[derive(Debug, Default)]
-struct Owed {
+struct ResponseQueue {
     /// The client's host.
     host: String,
     /// The sequence number of the oldest in-flight request.
     first: u64,
     /// One slot per request, starting at `first`.
-    answers: VecDeque<Option<Frame>>,
+    responses: VecDeque<Option<Frame>>,
 }
 
 impl Clients {
     /// Registers a connection from a host.
     pub fn connect(&mut self, host: String) -> ClientId {
         self.last += 1;
-        let owed = Owed {
+        let queue = ResponseQueue {
             host,
-            ..Owed::default()
+            ..ResponseQueue::default()
         };
-        self.by_id.insert(self.last, owed);
+        self.by_id.insert(self.last, queue);
         self.last
     }
 
@@ -81,39 +81,41 @@ impl Clients {
     }
 
     /// The number of in-flight requests on a connection.
-    pub fn owed(&self, client: ClientId) -> usize {
-        self.by_id.get(&client).map_or(0, |owed| owed.answers.len())
+    pub fn in_flight(&self, client: ClientId) -> usize {
+        self.by_id
+            .get(&client)
+            .map_or(0, |queue| queue.responses.len())
     }
 
     /// Reserves the response slot for a new request.
-    pub fn ask(&mut self, client: ClientId) -> Ticket {
-        let owed = self.by_id.entry(client).or_default();
-        owed.answers.push_back(None);
-        let number = owed.first + owed.answers.len() as u64 - 1;
+    pub fn begin_request(&mut self, client: ClientId) -> Ticket {
+        let queue = self.by_id.entry(client).or_default();
+        queue.responses.push_back(None);
+        let number = queue.first + queue.responses.len() as u64 - 1;
         Ticket { client, number }
     }
 
     /// Completes a request. The response is held until all earlier ones are complete. An empty frame is not sent.
-    pub fn answer(&mut self, ticket: Ticket, frame: Frame) {
-        let Some(owed) = self.by_id.get_mut(&ticket.client) else {
+    pub fn respond(&mut self, ticket: Ticket, frame: Frame) {
+        let Some(queue) = self.by_id.get_mut(&ticket.client) else {
             return;
         };
-        let place = ticket.number.checked_sub(owed.first);
-        if let Some(answer) = place.and_then(|place| owed.answers.get_mut(place as usize)) {
-            *answer = Some(frame);
+        let place = ticket.number.checked_sub(queue.first);
+        if let Some(response) = place.and_then(|place| queue.responses.get_mut(place as usize)) {
+            *response = Some(frame);
         }
-        while let Some(answer) = owed.answers.front_mut().and_then(Option::take) {
-            owed.answers.pop_front();
-            owed.first += 1;
-            if !answer.is_empty() {
-                self.answers.push((ticket.client, answer));
+        while let Some(response) = queue.responses.front_mut().and_then(Option::take) {
+            queue.responses.pop_front();
+            queue.first += 1;
+            if !response.is_empty() {
+                self.ready.push((ticket.client, response));
             }
         }
     }
 
     /// Takes the responses that are ready to send.
-    pub fn answers(&mut self) -> Vec<(ClientId, Frame)> {
-        std::mem::take(&mut self.answers)
+    pub fn take_responses(&mut self) -> Vec<(ClientId, Frame)> {
+        std::mem::take(&mut self.ready)
     }
 }
 
@@ -122,20 +124,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everybody_is_answered_in_the_order_of_the_questions() {
+    fn responses_are_sent_in_request_order() {
         let mut clients = Clients::default();
         let [a, b] = ["a", "b"].map(|host| clients.connect(host.into()));
         let frame = |byte: u8| vec![Bytes::from(vec![byte])];
-        let asked = [a, a, b, a, a].map(|client| clients.ask(client));
-        clients.answer(asked[1], frame(1));
-        clients.answer(asked[3], Frame::new());
-        clients.answer(asked[2], frame(2));
-        assert_eq!(clients.answers(), [(b, frame(2))]);
-        clients.answer(asked[0], frame(0));
-        assert_eq!(clients.answers(), [(a, frame(0)), (a, frame(1))]);
-        assert_eq!((clients.owed(a), clients.owed(b)), (1, 0));
+        let requested = [a, a, b, a, a].map(|client| clients.begin_request(client));
+        clients.respond(requested[1], frame(1));
+        clients.respond(requested[3], Frame::new());
+        clients.respond(requested[2], frame(2));
+        assert_eq!(clients.take_responses(), [(b, frame(2))]);
+        clients.respond(requested[0], frame(0));
+        assert_eq!(clients.take_responses(), [(a, frame(0)), (a, frame(1))]);
+        assert_eq!((clients.in_flight(a), clients.in_flight(b)), (1, 0));
         clients.disconnect(a);
-        clients.answer(asked[4], frame(4));
-        assert_eq!(clients.answers(), []);
+        clients.respond(requested[4], frame(4));
+        assert_eq!(clients.take_responses(), []);
     }
 }

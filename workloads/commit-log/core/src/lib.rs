@@ -6,7 +6,6 @@
 //! offset in the ISR.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod alone;
 mod broker;
 mod clients;
 pub mod cluster;
@@ -16,18 +15,20 @@ pub mod log;
 mod partition;
 mod planted;
 mod settings;
+mod standalone;
 mod topic_configs;
 
-pub use alone::Alone;
 pub use broker::{
-    BadRequest, Broker, Flushes, GroupLook, Look, Looked, PartitionId, Produced, ReadPartition,
+    BadRequest, Broker, ConsumerPosition, Flushes, GroupOverview, PageEnd, PartitionId,
+    ProduceOutcome, RecordPage,
 };
 pub use clients::{ClientId, Frame};
-pub use log::{Clean, Flush, Scrub};
+pub use log::{CleanJob, Flush, Scrub};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
 pub use settings::{Settings, TopicSettings};
+pub use standalone::StandaloneController;
 
 /// The position of a record in its partition.
 pub type Offset = i64;

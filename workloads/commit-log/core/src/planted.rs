@@ -2,41 +2,41 @@
 
 quorate_planted::bugs! {
     /// A follower's fetched offset counts toward the high watermark without an fsync (Kafka's default).
-    FetchedIsEnough,
+    AcksUnflushedFetch,
     /// The leader acknowledges before its own fsync.
     AcknowledgedBeforeFlush,
     /// A majority of the ISR advances the high watermark.
-    MajorityIsEnough,
+    AcksOnIsrMajority,
     /// A follower continues at its log end without comparing leader epochs (Kafka before KIP-101).
     EpochsNotCompared,
     /// The leader shrinks the ISR locally, without the controller.
-    DroppedWithoutAsking,
+    ShrinksIsrLocally,
     /// A joining replica holds back the high watermark only once the ISR expansion commits, not from its proposal.
-    CountsWhenListed,
+    IgnoresPendingIsrExpansion,
     /// A broker that returns with a new disk stays in the ISR.
-    EmptyDiskKeepsPlace,
+    EmptyDiskStaysInIsr,
     /// A restarted leader keeps its epoch, although its old messages may still arrive.
     EpochOutlivesProcess,
     /// A broker stays in the ISR after a power loss, whatever its logs have lost.
-    TornIsUnacknowledged,
+    PowerLossStaysInIsr,
     /// After all replicas lost power, the first to return is elected.
     FirstOneBackLeads,
     /// A sole ISR member does not checkpoint, so after a power loss it takes corruption for a torn tail.
-    AloneWithoutWitness,
+    SoleIsrSkipsCheckpoint,
     /// The leader acknowledges without a fenced broker that is still in the ELR.
-    AcknowledgesUnheard,
+    AcksBeforeElrCleared,
     /// Compaction also removes the latest value of a key.
     CompactionDropsLatest,
     /// A follower behind the tombstone horizon continues without truncating.
-    DeletionsMissed,
+    FollowerMissesTombstones,
     /// A new leader ignores the idempotent producer state of earlier epochs.
-    ProducersForgotten,
+    ProducerStateLost,
     /// A new coordinator serves offsets before it has loaded them.
     OffsetsBeforeLoaded,
     /// Corruption found by a scrub is truncated like a torn tail.
-    DamageIsCutOff,
+    CorruptionIsTruncated,
     /// A corrupt replica stays online and in the ISR.
-    LivesWithDamage,
+    CorruptReplicaStaysOnline,
     /// A read that cannot fit the rest of a segment continues with the next segment.
     SkipsAtSegmentEnd,
 }

@@ -2,53 +2,61 @@
 
 use std::collections::BTreeMap;
 
-use quorate_kafka::apis::NewSetting;
+use quorate_kafka::apis::ConfigEntry;
 
 use crate::Millis;
 use crate::log::{Compaction, Retention};
 use crate::topic_configs::{self, CONFIGS};
 
 /// The default replication factor, reached once there are enough brokers.
-pub const REPLICAS: i32 = 3;
+pub const DEFAULT_REPLICATION_FACTOR: i32 = 3;
 
 /// A topic config with a default and one alternative value.
 pub struct Switch {
     name: &'static str,
-    usual: &'static str,
-    other: &'static str,
+    default: &'static str,
+    alternative: &'static str,
 }
 
 /// Acknowledge without an fsync. It uses Kafka's name and value, because Kafka's tools reject unknown configs.
 pub const UNFLUSHED: Switch = Switch {
     name: "flush.messages",
-    usual: "1",
-    other: "9223372036854775807",
+    default: "1",
+    alternative: "9223372036854775807",
 };
 
 /// Records get the log append time.
 pub const APPEND_TIME: Switch = Switch {
     name: "message.timestamp.type",
-    usual: "CreateTime",
-    other: "LogAppendTime",
+    default: "CreateTime",
+    alternative: "LogAppendTime",
 };
 
 impl Switch {
     /// Whether the last value for this config is the alternative one.
-    pub fn is_on(&self, settings: &[NewSetting]) -> bool {
+    pub fn is_on(&self, settings: &[ConfigEntry]) -> bool {
         let said = settings.iter().filter(|one| one.name == self.name);
-        said.filter_map(|one| one.value.as_deref()).next_back() == Some(self.other)
+        said.filter_map(|one| one.value.as_deref()).next_back() == Some(self.alternative)
     }
 
     fn read(&self, value: &str) -> Result<bool, String> {
-        let Self { name, usual, other } = *self;
+        let Self {
+            name,
+            default: usual,
+            alternative: other,
+        } = *self;
         match value == usual || value == other {
             true => Ok(value == other),
             false => Err(format!("{name}={value}: must be {usual} or {other}")),
         }
     }
 
-    fn told(&self, is_on: bool) -> (&'static str, String) {
-        let value = if is_on { self.other } else { self.usual };
+    fn entry(&self, is_on: bool) -> (&'static str, String) {
+        let value = if is_on {
+            self.alternative
+        } else {
+            self.default
+        };
         (self.name, value.into())
     }
 }
@@ -69,9 +77,9 @@ pub struct Settings {
     /// A lower bound on the broker count. After a scale-up a broker may still have the old value.
     pub brokers: i32,
     /// `broker.heartbeat.interval.ms`.
-    pub beat_every: Millis,
+    pub heartbeat_interval: Millis,
     /// `replica.lag.time.max.ms`: a follower that lags for longer is removed from the ISR.
-    pub lag: Millis,
+    pub max_replica_lag: Millis,
     /// `num.partitions`: the default partition count.
     pub partitions: i32,
     /// Whether a Metadata request creates the topics it names.
@@ -83,13 +91,13 @@ pub struct Settings {
     /// `fetch.max.bytes`.
     pub max_fetch_bytes: usize,
     /// `group.initial.rebalance.delay.ms`.
-    pub first_rebalance_delay: Millis,
+    pub initial_rebalance_delay: Millis,
     /// The interval between full checksum scrubs of each partition.
-    pub scrub_every: Millis,
+    pub scrub_interval: Millis,
     /// The default topic configs.
     pub topic: TopicSettings,
     /// The machine's boot id. Unsynced writes survive as long as it is unchanged.
-    pub machine: u128,
+    pub boot_id: u128,
     /// The random seed for unique ids.
     pub seed: u64,
 }
@@ -110,7 +118,7 @@ pub struct TopicSettings {
     /// `max.message.bytes`: the largest batch.
     pub max_message_bytes: usize,
     /// `min.insync.replicas`, capped at the replication factor when it is applied.
-    pub least_in_sync: i32,
+    pub min_isr: i32,
     /// Whether a written record counts as replicated without an fsync.
     pub is_unflushed: bool,
     /// Whether `message.timestamp.type` is `LogAppendTime`.
@@ -121,7 +129,7 @@ pub struct TopicSettings {
 
 impl Settings {
     /// How many of the lowest broker ids are probed for the controller. Every majority of the 1, 3 or 5 voters includes one.
-    pub fn guides(&self) -> i32 {
+    pub fn controller_seeds(&self) -> i32 {
         if self.brokers < 3 { 1 } else { 3 }
     }
 }
@@ -135,7 +143,7 @@ impl Default for TopicSettings {
             delete_retention: 24 * 3600 * 1000,
             segment_bytes: 128 << 20,
             max_message_bytes: (1 << 20) + 12,
-            least_in_sync: 2,
+            min_isr: 2,
             is_unflushed: false,
             has_append_time: false,
             others: BTreeMap::new(),
@@ -145,7 +153,7 @@ impl Default for TopicSettings {
 
 impl TopicSettings {
     /// The retention in effect: unlimited unless `cleanup.policy` includes `delete`.
-    pub fn kept(&self) -> Retention {
+    pub fn effective_retention(&self) -> Retention {
         match self.deletes {
             true => self.retention,
             false => Retention::default(),
@@ -181,7 +189,7 @@ impl TopicSettings {
     }
 
     /// All configs as name and value, sorted by name.
-    pub fn told(&self) -> Vec<(&'static str, String)> {
+    pub fn entries(&self) -> Vec<(&'static str, String)> {
         let or_all = |number: Option<i64>| number.unwrap_or(-1).to_string();
         let policies = [("compact", self.compacts), ("delete", self.deletes)];
         let policies = policies.into_iter().filter(|(_, has_it)| *has_it);
@@ -190,10 +198,10 @@ impl TopicSettings {
         let own = [
             ("cleanup.policy", policies.join(",")),
             ("delete.retention.ms", self.delete_retention.to_string()),
-            UNFLUSHED.told(self.is_unflushed),
+            UNFLUSHED.entry(self.is_unflushed),
             ("max.message.bytes", self.max_message_bytes.to_string()),
-            APPEND_TIME.told(self.has_append_time),
-            ("min.insync.replicas", self.least_in_sync.to_string()),
+            APPEND_TIME.entry(self.has_append_time),
+            ("min.insync.replicas", self.min_isr.to_string()),
             ("retention.bytes", or_all(bytes)),
             ("retention.ms", or_all(self.retention.age)),
             ("segment.bytes", self.segment_bytes.to_string()),
@@ -207,15 +215,16 @@ impl TopicSettings {
     ///
     /// # Errors
     /// A config is unknown or invalid. The message names it.
-    pub fn with(&self, settings: &[NewSetting]) -> Result<Self, String> {
+    pub fn with_overrides(&self, settings: &[ConfigEntry]) -> Result<Self, String> {
         let mut with = self.clone();
-        for NewSetting { name, value } in settings {
+        for ConfigEntry { name, value } in settings {
             let Some(value) = value else {
                 continue;
             };
             let number = |least: i64| {
                 let number = value.parse().ok().filter(|number| *number >= least);
-                number.ok_or_else(|| format!("{name}={value}: must be a number of at least {least}"))
+                number
+                    .ok_or_else(|| format!("{name}={value}: must be a number of at least {least}"))
             };
             let or_all = |number: i64| (number >= 0).then_some(number);
             match name.as_str() {
@@ -224,7 +233,7 @@ impl TopicSettings {
                     with.retention.bytes = or_all(number(-1)?).map(|bytes| bytes as u64);
                 }
                 "segment.bytes" => with.segment_bytes = number(1024)? as u64,
-                "min.insync.replicas" => with.least_in_sync = number(1)? as i32,
+                "min.insync.replicas" => with.min_isr = number(1)? as i32,
                 "max.message.bytes" => with.max_message_bytes = number(0)? as usize,
                 "delete.retention.ms" => with.delete_retention = number(0)?,
                 "cleanup.policy" => {
@@ -239,7 +248,7 @@ impl TopicSettings {
                 // Syncing every record also satisfies "at least every N records".
                 name if name == UNFLUSHED.name => {
                     number(1)?;
-                    with.is_unflushed = value == UNFLUSHED.other;
+                    with.is_unflushed = value == UNFLUSHED.alternative;
                     with.others.insert(UNFLUSHED.name, value.clone());
                 }
                 name if name == APPEND_TIME.name => {
@@ -269,15 +278,15 @@ mod tests {
     use super::*;
 
     fn with(name: &str, value: &str) -> Result<TopicSettings, String> {
-        let setting = NewSetting {
+        let setting = ConfigEntry {
             name: name.into(),
             value: Some(value.into()),
         };
-        TopicSettings::default().with(&[setting])
+        TopicSettings::default().with_overrides(&[setting])
     }
 
     #[test]
-    fn a_setting_is_known_and_makes_sense_or_is_refused() {
+    fn unknown_and_invalid_configs_are_rejected() {
         assert_eq!(with("retention.ms", "-1").unwrap().retention.age, None);
         assert_eq!(
             with("retention.bytes", "5").unwrap().retention.bytes,
@@ -288,7 +297,7 @@ mod tests {
             Ok(TopicSettings::default())
         );
         let compacted = with("cleanup.policy", "compact").unwrap();
-        assert!(compacted.compacts && compacted.kept() == Retention::default());
+        assert!(compacted.compacts && compacted.effective_retention() == Retention::default());
         let both = with("cleanup.policy", "compact, delete").unwrap();
         assert!(both.compacts && both.deletes);
         assert!(!with("flush.messages", "10").unwrap().is_unflushed);
@@ -308,8 +317,8 @@ mod tests {
         ] {
             assert!(with(name, value).unwrap_err().contains(name));
         }
-        for (name, value) in compacted.told() {
-            let told = with(name, &value).unwrap().told();
+        for (name, value) in compacted.entries() {
+            let told = with(name, &value).unwrap().entries();
             assert!(told.contains(&(name, value)), "{name}");
         }
     }

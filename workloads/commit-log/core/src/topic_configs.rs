@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use quorate_kafka::apis::NewSetting;
+use quorate_kafka::apis::ConfigEntry;
 
 use crate::Millis;
 use crate::settings::UNFLUSHED;
@@ -159,7 +159,7 @@ fn is_replica(text: &str) -> bool {
 }
 
 /// Whether a broker of feature level 3 rejects this setting. It would then ignore all settings of the topic.
-pub fn needs_level_4(setting: &NewSetting) -> bool {
+pub fn needs_level_4(setting: &ConfigEntry) -> bool {
     let Some(value) = setting.value.as_deref() else {
         return false;
     };

@@ -6,11 +6,11 @@
 
 mod cluster;
 pub mod data;
+mod disk_space;
 mod http;
 mod member;
 mod settings;
-mod space;
-mod vitals;
+mod status;
 
 use std::process::ExitCode;
 

@@ -6,16 +6,18 @@ use std::time::Duration;
 use anyhow::Context;
 use prometheus::Registry;
 use quorate_commit_log_core::cluster::FEATURE_LEVEL;
-use quorate_commit_log_core::{Alone, Broker};
+use quorate_commit_log_core::{Broker, StandaloneController};
 use quorate_group::GroupVitals;
 use quorate_group::admin::Admin;
-use quorate_node::about::About;
 use quorate_node::address::own_names;
-use quorate_node::conn::Demand;
-use quorate_node::descriptors::Descriptors;
-use quorate_node::faces::{FEW_CONNECTIONS, FEW_DESCRIPTORS, Face, Faces};
+use quorate_node::conn::ClientAuth;
+use quorate_node::fd_limit::FdLimit;
 use quorate_node::health::{Health, Heartbeat};
-use quorate_node::http::callers::Callers;
+use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_node::http_listeners::{
+    ADMIN_MAX_CONNECTIONS, ADMIN_MAX_FDS, HttpListener, HttpListeners,
+};
+use quorate_node::member_info::MemberInfo;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::Tls;
@@ -23,36 +25,36 @@ use quorate_node::{listen, metrics, telemetry, tls};
 use quorate_store::{Disk, RealFs};
 use tokio::net::TcpListener;
 
-use crate::cluster::{self, Government, Place, Sizes};
-use crate::data::{self, Metrics, Neighbours, Options};
+use crate::cluster::{self, ClusterLinks, MetadataGroup, ResizeApi};
+use crate::data::{self, Metrics, Mode, Options};
 use crate::http::Api;
 use crate::settings::MemberSettings;
-use crate::vitals::MemberVitals;
-use crate::{KIND, VERSION, space};
+use crate::status::MemberVitals;
+use crate::{KIND, VERSION, disk_space};
 
 /// The data thread ticks several times a second. After this long without a tick, liveness fails.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 /// File descriptors reserved in a cluster for the operator, the metadata group and the other brokers.
-const DESCRIPTORS_OF_CLUSTER: usize = FEW_DESCRIPTORS + 512;
+const DESCRIPTORS_OF_CLUSTER: usize = ADMIN_MAX_FDS + 512;
 /// How long the metadata group gets to transfer its leadership at shutdown.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout of a raft membership change.
-const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A partition has two handles to its active segment and one to its recovery point file.
 const DESCRIPTORS_OF_PARTITION: usize = 3;
 /// The connections' memory budget, as a multiple of the largest request plus the largest response.
-const HELD: usize = 4;
+const BUDGET_FACTOR: usize = 4;
 /// The minimum budget, because many small requests also add up.
-const LEAST_HELD: usize = 64 << 20;
+const MIN_BUDGET_BYTES: usize = 64 << 20;
 
 /// Runs the broker until a signal stops it.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("cannot install the signal handlers")?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
-    let clients = open(&settings, "client", settings.client_port).await?;
-    let of_http = open(&settings, "http", settings.http_port).await?;
-    let health = open(&settings, "health", settings.health_port).await?;
+    let clients = bind(&settings, "client", settings.client_port).await?;
+    let of_http = bind(&settings, "http", settings.http_port).await?;
+    let health = bind(&settings, "health", settings.health_port).await?;
     let registry = metrics::registry(KIND, VERSION)?;
     let files = settings.partitions_per_broker * DESCRIPTORS_OF_PARTITION;
     let others = if settings.brokers > 1 {
@@ -60,47 +62,56 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     } else {
         0
     };
-    let promised = 2 * FEW_DESCRIPTORS + files + others;
-    let room = Descriptors::claim().clients(promised, settings.max_clients)?;
+    let reserved = 2 * ADMIN_MAX_FDS + files + others;
+    let max_clients = FdLimit::raise().max_clients(reserved, settings.max_clients)?;
     let folder = settings.data_dir.display();
     let disk = RealFs::open(&settings.data_dir)
         .with_context(|| format!("data-dir: {folder} cannot be used"))?;
     let disk: Disk = Arc::new(disk);
-    space::watch(Arc::clone(&disk), &registry)?;
-    let broker = Broker::open(Arc::clone(&disk), settings.of_broker(), data::now())
+    disk_space::watch(Arc::clone(&disk), &registry)?;
+    let broker = Broker::open(Arc::clone(&disk), settings.broker_settings(), data::now())
         .with_context(|| format!("data-dir: cannot load the data in {folder}"))?;
     let incarnation = format!("{:016x}", broker.incarnation());
-    let faces = Faces::new(tls.clone(), &registry, stop.clone())?;
-    let own = settings.broker();
-    let (neighbours, mut government) = if settings.brokers > 1 {
-        let (place, government) = govern(&settings, tls.clone(), &registry, &faces).await?;
-        (Neighbours::Many(Box::new(place), own), Some(government))
+    let listeners = HttpListeners::new(tls.clone(), &registry, stop.clone())?;
+    let broker_id = settings.broker_id();
+    let (mode, mut metadata_group) = if settings.brokers > 1 {
+        let (links, metadata_group) =
+            start_cluster(&settings, tls.clone(), &registry, &listeners).await?;
+        (
+            Mode::Cluster(Box::new(links), broker_id),
+            Some(metadata_group),
+        )
     } else {
-        let alone = Alone::open(disk, own)
+        let controller = StandaloneController::open(disk, broker_id)
             .with_context(|| format!("data-dir: cannot load the metadata in {folder}"))?;
-        (Neighbours::None(Box::new(alone)), None)
+        (Mode::Standalone(Box::new(controller)), None)
     };
     let heartbeat = Heartbeat::default();
     let options = Options {
-        max_clients: room,
+        max_clients,
         max_request_bytes: settings.max_request_bytes,
-        max_held_bytes: LEAST_HELD
-            .max(HELD * (settings.max_request_bytes + settings.max_fetch_bytes)),
+        max_held_bytes: MIN_BUDGET_BYTES
+            .max(BUDGET_FACTOR * (settings.max_request_bytes + settings.max_fetch_bytes)),
         tls: tls.clone(),
         heartbeat: heartbeat.clone(),
         metrics: Metrics::new(&registry)?,
     };
-    let running = data::start(clients, broker, neighbours, options, stop.clone())?;
+    let running = data::start(clients, broker, mode, options, stop.clone())?;
     let scheme = if tls.is_some() { "https" } else { "http" };
-    faces.serve(Face {
+    listeners.serve(HttpListener {
         name: "http",
         listener: of_http,
-        demand: Demand::Nothing,
-        callers: settings.callers(),
-        max_connections: FEW_CONNECTIONS,
-        routes: Api::new(running.door.clone(), own, (scheme, settings.http_port)).routes(),
+        client_auth: ClientAuth::Disabled,
+        origin_policy: settings.callers(),
+        max_connections: ADMIN_MAX_CONNECTIONS,
+        routes: Api::new(
+            running.broker.clone(),
+            broker_id,
+            (scheme, settings.http_port),
+        )
+        .routes(),
     });
-    let about = About {
+    let about = MemberInfo {
         kind: KIND,
         version: VERSION,
         feature_level: FEATURE_LEVEL,
@@ -108,10 +119,10 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         name: settings.name.clone(),
         tls,
     };
-    let group = government.as_ref().map(|government| GroupVitals {
+    let group = metadata_group.as_ref().map(|metadata_group| GroupVitals {
         about: about.clone(),
         group: cluster::GROUP,
-        groups: government.handle.status(),
+        groups: metadata_group.handle.status(),
         stop: stop.clone(),
     });
     let health_of_member = Health {
@@ -126,10 +137,10 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         stalled_after: STALLED_AFTER,
         registry: registry.clone(),
     };
-    faces.serve_health(health, health_of_member.router());
+    listeners.serve_health(health, health_of_member.router());
     tracing::info!(version = VERSION, name = settings.name, "serving");
     let mut reports = running.reports.clone();
-    let ended = running.ended();
+    let ended = running.join();
     tokio::pin!(ended);
     tokio::select! {
         ended = &mut ended => {
@@ -139,20 +150,20 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         Ok(_) = reports.wait_for(|report| report.is_replaced) => {
             anyhow::bail!("another process has registered with this broker id");
         }
-        why = failure(government.as_mut()) => return Err(why),
+        why = group_failure(metadata_group.as_mut()) => return Err(why),
         () = stop.cancelled() => {
             drain("in-flight requests", settings.drain_timeout(), async { drop(ended.await) }).await;
         }
     }
-    if let Some(mut government) = government {
-        government.handle.shutdown(LAST_WORDS).await;
-        government.running.wait().await?;
+    if let Some(mut metadata_group) = metadata_group {
+        metadata_group.handle.shutdown(GROUP_SHUTDOWN_TIMEOUT).await;
+        metadata_group.running.wait().await?;
     }
     tracing::info!("stopped");
     Ok(())
 }
 
-async fn open(
+async fn bind(
     settings: &MemberSettings,
     name: &'static str,
     port: u16,
@@ -162,42 +173,42 @@ async fn open(
 }
 
 /// Starts the metadata group, the controller and the admin listener.
-async fn govern(
+async fn start_cluster(
     settings: &MemberSettings,
     tls: Option<Arc<Tls>>,
     registry: &Registry,
-    faces: &Faces,
-) -> anyhow::Result<(Place, Government)> {
-    let peers = open(settings, "peer", settings.peer_port).await?;
-    let bus = open(settings, "bus", settings.bus_port).await?;
-    let admin = open(settings, "admin", settings.admin_port).await?;
-    let (place, government) = cluster::start(settings, peers, bus, tls, registry).await?;
-    let group = government.handle.group(cluster::GROUP);
-    let sizes = Sizes {
+    listeners: &HttpListeners,
+) -> anyhow::Result<(ClusterLinks, MetadataGroup)> {
+    let peers = bind(settings, "peer", settings.peer_port).await?;
+    let bus = bind(settings, "bus", settings.bus_port).await?;
+    let admin = bind(settings, "admin", settings.admin_port).await?;
+    let (links, metadata_group) = cluster::start(settings, peers, bus, tls, registry).await?;
+    let group = metadata_group.handle.group(cluster::GROUP);
+    let resize = ResizeApi {
         group: group.clone(),
-        controller: government.controller.clone(),
+        controller: metadata_group.controller.clone(),
     };
-    faces.serve(Face {
+    listeners.serve(HttpListener {
         name: "admin",
         listener: admin,
-        demand: Demand::Certificate,
-        callers: Callers::of(
+        client_auth: ClientAuth::Required,
+        origin_policy: OriginPolicy::new(
             own_names(&settings.name, &settings.peer_address),
             Patterns::default(),
             Patterns::default(),
         ),
-        max_connections: FEW_CONNECTIONS,
-        routes: Admin::new(group, ADMIN_PATIENCE)
+        max_connections: ADMIN_MAX_CONNECTIONS,
+        routes: Admin::new(group, ADMIN_TIMEOUT)
             .routes()
-            .merge(sizes.routes()),
+            .merge(resize.routes()),
     });
-    Ok((place, government))
+    Ok((links, metadata_group))
 }
 
 /// Resolves only if the metadata group fails.
-async fn failure(government: Option<&mut Government>) -> anyhow::Error {
-    match government {
-        Some(government) => match government.running.wait().await {
+async fn group_failure(metadata_group: Option<&mut MetadataGroup>) -> anyhow::Error {
+    match metadata_group {
+        Some(metadata_group) => match metadata_group.running.wait().await {
             Ok(()) => anyhow::anyhow!("the metadata group exited unexpectedly"),
             Err(fatal) => fatal.into(),
         },

@@ -6,20 +6,20 @@ use std::time::Duration;
 
 use quorate_commit_log_core::log::Retention;
 use quorate_commit_log_core::{Millis, Settings as BrokerSettings, TopicSettings};
-use quorate_node::address::{own_names, peer_address_fault};
-use quorate_node::config::{Faults, Settings, check_limits, check_member};
-use quorate_node::http::callers::Callers;
+use quorate_node::address::{own_names, peer_address_error};
+use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
+use quorate_node::http::origin_policy::OriginPolicy;
 use quorate_node::patterns::Patterns;
 use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::commit_log as limits;
 use serde::Serialize;
 
 /// `broker.heartbeat.interval.ms`.
-const BEAT_EVERY: Millis = 300;
+const HEARTBEAT_INTERVAL: Millis = 300;
 /// `replica.lag.time.max.ms`: a follower that lags for longer is removed from the ISR.
-const LAG: Millis = 5000;
+const MAX_REPLICA_LAG: Millis = 5000;
 /// Each partition is scrubbed once a day, as far as the scrub rate limit allows.
-const SCRUB_EVERY: Millis = 24 * 3600 * 1000;
+const SCRUB_INTERVAL: Millis = 24 * 3600 * 1000;
 
 /// All settings of a broker: identity, listeners, topic defaults and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
@@ -126,23 +126,23 @@ impl MemberSettings {
     }
 
     /// The allowed HTTP callers. Without TLS the Host header is restricted, which prevents DNS rebinding.
-    pub fn callers(&self) -> Callers {
+    pub fn callers(&self) -> OriginPolicy {
         if self.tls_dir.is_some() {
-            return Callers::of_any_name(Patterns::default());
+            return OriginPolicy::any_host(Patterns::default());
         }
         let names = own_names(&self.name, &self.peer_address);
-        Callers::of(names, self.allowed_hosts.clone(), Patterns::default())
+        OriginPolicy::new(names, self.allowed_hosts.clone(), Patterns::default())
     }
 
     /// Splits the name into the prefix shared by all brokers and this broker's ordinal.
-    pub fn place(&self) -> Option<(&str, u16)> {
+    pub fn split_name(&self) -> Option<(&str, u16)> {
         let (prefix, number) = self.name.split_at(self.name.rfind('-')? + 1);
         Some((prefix, number.parse().ok()?))
     }
 
     /// The broker id.
-    pub fn broker(&self) -> i32 {
-        self.place().map_or(0, |(_, number)| number.into())
+    pub fn broker_id(&self) -> i32 {
+        self.split_name().map_or(0, |(_, number)| number.into())
     }
 
     /// The advertised host. Clients cannot resolve names from a hosts file, so they then get the IP address.
@@ -154,27 +154,27 @@ impl MemberSettings {
     }
 
     /// The settings for the core broker.
-    pub fn of_broker(&self) -> BrokerSettings {
+    pub fn broker_settings(&self) -> BrokerSettings {
         let retention = Retention {
             age: Some(self.retention_ms),
             bytes: None,
         };
         BrokerSettings {
             cluster: self.cluster.clone(),
-            broker: self.broker(),
+            broker: self.broker_id(),
             host: self.host(),
             port: self.client_port,
             zone: self.zone.clone(),
             brokers: self.brokers.into(),
-            beat_every: BEAT_EVERY,
-            lag: LAG,
+            heartbeat_interval: HEARTBEAT_INTERVAL,
+            max_replica_lag: MAX_REPLICA_LAG,
             partitions: self.partitions.into(),
             auto_create_topics: self.auto_create_topics,
             max_request_bytes: self.max_request_bytes,
             max_partitions: self.partitions_per_broker,
             max_fetch_bytes: self.max_fetch_bytes,
-            first_rebalance_delay: self.first_rebalance_delay_ms.into(),
-            scrub_every: SCRUB_EVERY,
+            initial_rebalance_delay: self.first_rebalance_delay_ms.into(),
+            scrub_interval: SCRUB_INTERVAL,
             topic: TopicSettings {
                 retention,
                 max_message_bytes: TopicSettings::default()
@@ -182,21 +182,21 @@ impl MemberSettings {
                     .min(self.max_request_bytes),
                 ..TopicSettings::default()
             },
-            machine: machine(),
+            boot_id: boot_id(),
             seed: fastrand::u64(..),
         }
     }
 }
 
 /// The kernel's boot id. If it is unavailable, a random one makes every restart look like a reboot.
-fn machine() -> u128 {
+fn boot_id() -> u128 {
     let drawn = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let number = u128::from_str_radix(&drawn.trim().replace('-', ""), 16);
     number.unwrap_or_else(|_| fastrand::u128(1..))
 }
 
 impl Settings for MemberSettings {
-    fn check(&self, faults: &mut Faults) {
+    fn check(&self, faults: &mut ConfigErrors) {
         let ports = [
             ("client_port", self.client_port),
             ("http_port", self.http_port),
@@ -211,17 +211,14 @@ impl Settings for MemberSettings {
             faults.add("brokers", "must be at least 1");
         }
         if self.brokers > 1 {
-            if let Some(fault) = peer_address_fault(&self.peer_address) {
+            if let Some(fault) = peer_address_error(&self.peer_address) {
                 faults.add("peer_address", fault);
             }
-            if self.place().is_none() {
-                faults.add(
-                    "name",
-                    "must end with the broker id, as in name-0",
-                );
+            if self.split_name().is_none() {
+                faults.add("name", "must end with the broker id, as in name-0");
             }
         }
-        if let Some(fault) = self.allowed_hosts.host_fault() {
+        if let Some(fault) = self.allowed_hosts.host_error() {
             faults.add("allowed_hosts", fault);
         }
         check_limits(self, &limits::LIMITS, &[], faults);
@@ -256,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn every_limit_is_the_one_of_its_row() {
+    fn defaults_match_the_limits_table() {
         let given = serde_json::to_value(load(&[]).unwrap()).unwrap();
         for limit in limits::LIMITS {
             assert_eq!(given[limit.key()], limit.default, "{}", limit.field);
@@ -264,8 +261,8 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_sent_where_they_can_go() {
-        let host = |more: &[&str]| load(more).unwrap().of_broker().host;
+    fn the_advertised_host_is_resolvable_by_clients() {
+        let host = |more: &[&str]| load(more).unwrap().broker_settings().host;
         assert_eq!(host(&[]), "127.1.0.1");
         let name = "--advertised-host=a-0.a-peers";
         assert_eq!(host(&[name]), "a-0.a-peers");
@@ -273,17 +270,17 @@ mod tests {
     }
 
     #[test]
-    fn a_brokers_number_is_at_the_end_of_its_name() {
+    fn the_broker_id_is_the_ordinal_of_its_name() {
         let mut settings = load(&[]).unwrap();
         settings.name = "a-1-12".into();
         assert_eq!(
-            (settings.place(), settings.broker()),
+            (settings.split_name(), settings.broker_id()),
             (Some(("a-1-", 12)), 12)
         );
     }
 
     #[test]
-    fn what_does_not_fit_is_named() {
+    fn an_invalid_flag_is_named_in_the_error() {
         for (more, words) in [
             ("--health-port=9092", "--health-port"),
             ("--max-clients=0", "must be 1 to 1048576"),

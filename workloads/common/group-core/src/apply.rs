@@ -50,14 +50,14 @@ pub(crate) fn apply(
         if term != meta.applied.term {
             meta.term_began_ms = meta.clock_ms;
         }
-        let mut one = One {
+        let mut applier = EntryApplier {
             group,
             machine,
             feature_level,
             meta: &mut meta,
             overlay: &mut overlay,
         };
-        let outcome = one.apply(entry).map_err(|error| match error {
+        let outcome = applier.apply(entry).map_err(|error| match error {
             StateError::Unsupported(why) => StateError::Unsupported(format!(
                 "cannot apply the entry at log index {index} of group {group}: {why}"
             )),
@@ -70,12 +70,12 @@ pub(crate) fn apply(
         meta.applied.term = term;
     }
     let mut batch = overlay.into_batch();
-    let place = BatchWrite::Put(keys::key(group, Space::Meta, keys::META), meta.encode());
+    let meta_write = BatchWrite::Put(keys::key(group, Space::Meta, keys::META), meta.encode());
     if planted!(AppliedIndexNotAtomic) {
         store.write(batch)?;
         batch = Batch::default();
     }
-    batch.writes.push(place);
+    batch.writes.push(meta_write);
     store.write(batch)?;
     Ok(Applied {
         index: meta.applied.index,
@@ -85,7 +85,7 @@ pub(crate) fn apply(
 }
 
 /// The members of `old` that are not in `new`.
-pub(crate) fn leavers(old: &Configuration, new: &Configuration) -> BTreeSet<MemberId> {
+pub(crate) fn removed_members(old: &Configuration, new: &Configuration) -> BTreeSet<MemberId> {
     let members = |configuration: &Configuration| -> BTreeSet<MemberId> {
         let Configuration {
             voters,
@@ -103,7 +103,7 @@ pub(crate) fn leavers(old: &Configuration, new: &Configuration) -> BTreeSet<Memb
     &members(old) - &members(new)
 }
 
-struct One<'t, 'b> {
+struct EntryApplier<'t, 'b> {
     group: GroupId,
     machine: &'t dyn StateMachine,
     /// The highest feature level that this build knows.
@@ -112,12 +112,12 @@ struct One<'t, 'b> {
     overlay: &'t mut Overlay<'b>,
 }
 
-impl One<'_, '_> {
+impl EntryApplier<'_, '_> {
     fn apply(&mut self, entry: Entry) -> Result<Option<Outcome>, StateError> {
         match entry.payload {
             Payload::Empty => Ok(None),
             Payload::Configuration(configuration) => {
-                self.configure(entry.index, configuration);
+                self.apply_configuration(entry.index, configuration);
                 Ok(None)
             }
             Payload::Command(bytes) => {
@@ -133,13 +133,13 @@ impl One<'_, '_> {
                         self.feature_level
                     )));
                 }
-                Ok(Some(self.command(entry.index, command)?))
+                Ok(Some(self.apply_command(entry.index, command)?))
             }
         }
     }
 
-    fn configure(&mut self, index: Index, configuration: Configuration) {
-        for id in leavers(&self.meta.applied.configuration, &configuration) {
+    fn apply_configuration(&mut self, index: Index, configuration: Configuration) {
+        for id in removed_members(&self.meta.applied.configuration, &configuration) {
             let key = keys::number(self.group, Space::Removed, id.0);
             self.overlay.put(key, index.to_be_bytes().to_vec().into());
         }
@@ -152,52 +152,52 @@ impl One<'_, '_> {
         *configuration_index = index;
     }
 
-    fn command(&mut self, index: Index, command: Command) -> Result<Outcome, StateError> {
+    fn apply_command(&mut self, index: Index, command: Command) -> Result<Outcome, StateError> {
         let mut sessions = Sessions {
             group: self.group,
             meta: self.meta,
             overlay: self.overlay,
         };
-        sessions.advance(command.led_ms)?;
+        sessions.advance(command.leader_time_ms)?;
         match command.body {
             Body::Open {
                 lifetime_ms,
                 max_sessions,
             } => Ok(sessions.open(index, lifetime_ms, max_sessions)),
             Body::Close { session } => sessions.close(session),
-            Body::Raise(level) => {
+            Body::RaiseLevel(level) => {
                 self.meta.level = self.meta.level.max(level);
-                Ok(Outcome::Answer(Bytes::new()))
+                Ok(Outcome::Response(Bytes::new()))
             }
             Body::Write {
                 session: None,
                 command,
                 ..
-            } => self.machine(index, command),
+            } => self.apply_to_machine(index, command),
             Body::Write {
                 session: Some(write),
                 command,
                 ..
             } => {
-                let session = match sessions.judge(&write)? {
-                    Verdict::Answered(outcome) => return Ok(outcome),
+                let session = match sessions.check(&write)? {
+                    Verdict::Skip(outcome) => return Ok(outcome),
                     Verdict::Apply(session) => session,
                 };
-                let outcome = self.machine(index, command)?;
+                let outcome = self.apply_to_machine(index, command)?;
                 let mut sessions = Sessions {
                     group: self.group,
                     meta: self.meta,
                     overlay: self.overlay,
                 };
-                sessions.keep(&write, session, &outcome);
+                sessions.cache_outcome(&write, session, &outcome);
                 Ok(outcome)
             }
         }
     }
 
-    fn machine(&mut self, index: Index, command: Bytes) -> Result<Outcome, StateError> {
+    fn apply_to_machine(&mut self, index: Index, command: Bytes) -> Result<Outcome, StateError> {
         let mut txn = Txn::new(self.group, self.overlay);
-        Ok(Outcome::Answer(
+        Ok(Outcome::Response(
             self.machine.apply(&mut txn, index, command)?,
         ))
     }

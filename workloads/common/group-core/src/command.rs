@@ -6,14 +6,14 @@ use prost::Message as _;
 use quorate_raft::Payload;
 use sha2::{Digest as _, Sha256};
 
-use crate::ask::{Request, Write};
 use crate::proto::CodecError;
+use crate::request::{Request, Write};
 
 /// One command of a group's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Command {
     /// Leader time ([`quorate_raft::Raft::leader_time`]) at the proposal, in milliseconds. No wall clock is involved.
-    pub led_ms: u64,
+    pub leader_time_ms: u64,
     pub body: Body,
 }
 
@@ -35,19 +35,19 @@ pub(crate) enum Body {
     /// A command of the state machine.
     Write {
         /// Deduplicates retries.
-        session: Option<InSession>,
+        session: Option<SessionWrite>,
         /// Opaque command for the state machine.
         command: Bytes,
         /// The feature level that the command requires; 0 if none.
         level: u32,
     },
     /// Raises the group's feature level.
-    Raise(u32),
+    RaiseLevel(u32),
 }
 
 /// Identifies a write by client session and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct InSession {
+pub(crate) struct SessionWrite {
     /// The session id.
     pub id: u64,
     /// The sequence number within the session.
@@ -70,13 +70,13 @@ pub fn request_in(entry: &Payload) -> Option<Request> {
         }),
         Body::Open { lifetime_ms, .. } => Request::OpenSession { lifetime_ms },
         Body::Close { session } => Request::CloseSession { session },
-        Body::Raise(level) => Request::Raise { level },
+        Body::RaiseLevel(level) => Request::RaiseLevel { level },
     })
 }
 
 impl Body {
     pub(crate) fn write(write: Write, level: u32) -> Self {
-        let session = write.session.map(|(id, sequence)| InSession {
+        let session = write.session.map(|(id, sequence)| SessionWrite {
             id,
             sequence,
             digest: digest(&write.command),
@@ -105,7 +105,7 @@ impl Command {
                 max_sessions: *max_sessions,
             }),
             Body::Close { session } => BodyProto::Close(*session),
-            Body::Raise(level) => BodyProto::Raise(*level),
+            Body::RaiseLevel(level) => BodyProto::Raise(*level),
             Body::Write {
                 session,
                 command,
@@ -121,7 +121,7 @@ impl Command {
             }),
         };
         CommandProto {
-            led_ms: self.led_ms,
+            led_ms: self.leader_time_ms,
             body: Some(body),
         }
         .encode_to_vec()
@@ -139,9 +139,9 @@ impl Command {
                 max_sessions: open.max_sessions,
             },
             BodyProto::Close(session) => Body::Close { session },
-            BodyProto::Raise(level) => Body::Raise(level),
+            BodyProto::Raise(level) => Body::RaiseLevel(level),
             BodyProto::Write(write) => Body::Write {
-                session: write.session.map(|session| InSession {
+                session: write.session.map(|session| SessionWrite {
                     id: session.id,
                     sequence: session.sequence,
                     digest: session.digest,
@@ -151,7 +151,7 @@ impl Command {
             },
         };
         Ok(Self {
-            led_ms: command.led_ms,
+            leader_time_ms: command.led_ms,
             body,
         })
     }
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_encoded_comes_back() {
+    fn commands_round_trip() {
         let write = |session| {
             let command = Bytes::from_static(b"set");
             Body::write(Write { session, command }, 2)
@@ -223,12 +223,15 @@ mod tests {
                 max_sessions: 2,
             },
             Body::Close { session: 0 },
-            Body::Raise(2),
+            Body::RaiseLevel(2),
             write(None),
             write(Some((3, 0))),
         ];
         for body in bodies {
-            let command = Command { led_ms: 5, body };
+            let command = Command {
+                leader_time_ms: 5,
+                body,
+            };
             assert_eq!(Command::decode(command.encode()), Ok(command));
         }
         assert_eq!(
@@ -238,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn other_commands_have_other_digests() {
+    fn different_commands_have_different_digests() {
         assert_eq!(digest(b"a"), digest(b"a"));
         assert_ne!(digest(b"a"), digest(b"b"));
     }

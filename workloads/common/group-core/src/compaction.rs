@@ -19,7 +19,7 @@ pub(crate) struct Compaction {
     flushed: Index,
     flushing: bool,
     /// Compact up to this index even if no threshold is reached. Set by an admin request or to free a WAL segment.
-    asked: Option<Index>,
+    requested: Option<Index>,
 }
 
 impl Compaction {
@@ -61,15 +61,15 @@ impl Compaction {
     }
 
     /// Requests compaction up to `index` as soon as possible.
-    pub(crate) fn ask(&mut self, index: Index) {
-        self.asked = self.asked.max(Some(index));
+    pub(crate) fn request(&mut self, index: Index) {
+        self.requested = self.requested.max(Some(index));
     }
 
     /// Whether to flush the state now so that the log can be compacted. Call [`Self::flushed`] when the flush completes.
     pub(crate) fn begin_flush(&mut self, config: &Config) -> bool {
         let due = self.since_entries >= config.compact_after_entries
             || self.since_bytes >= config.compact_after_bytes;
-        let begin = !self.flushing && (due || self.asked.is_some());
+        let begin = !self.flushing && (due || self.requested.is_some());
         self.flushing |= begin;
         begin
     }
@@ -90,7 +90,7 @@ impl Compaction {
         let cut = applied
             .saturating_sub(kept)
             .min(hold.unwrap_or(Index::MAX))
-            .max(self.asked.take().unwrap_or(0));
+            .max(self.requested.take().unwrap_or(0));
         cut.min(self.flushed)
     }
 
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_is_cut_after_so_many_entries_and_some_are_kept() {
+    fn compacts_after_entry_threshold_and_retains_a_tail() {
         let (mut compaction, config) = (Compaction::new(0), config());
         compaction.applying(&entries(9, 1), &config);
         assert!(!compaction.begin_flush(&config));
@@ -141,18 +141,18 @@ mod tests {
     }
 
     #[test]
-    fn never_beyond_what_is_durable_not_even_when_asked() {
+    fn never_compacts_beyond_durable_index() {
         let (mut compaction, config) = (Compaction::new(0), config());
-        compaction.ask(50);
+        compaction.request(50);
         assert!(compaction.begin_flush(&config));
         assert_eq!(compaction.flushed(10, 60, &config, None), 10);
     }
 
     #[test]
-    fn a_restart_does_not_forget_what_is_kept() {
+    fn retained_tail_survives_restart() {
         let (entries, config) = (entries(9, 1), config());
         let mut compaction = Compaction::recovered(6, &entries, &config);
-        compaction.ask(0);
+        compaction.request(0);
         assert!(compaction.begin_flush(&config));
         assert_eq!(compaction.flushed(6, 6, &config, None), 2);
         compaction.applying(&entries[6..], &config);
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_count_too_and_bound_what_is_kept() {
+    fn byte_threshold_triggers_compaction_and_bounds_the_tail() {
         let (mut compaction, config) = (Compaction::new(0), config());
         compaction.applying(&entries(4, 4000), &config);
         assert!(compaction.begin_flush(&config));
@@ -168,11 +168,11 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_under_way_holds_the_log_but_not_against_being_asked() {
+    fn snapshot_in_flight_holds_the_log_unless_compaction_is_requested() {
         let (mut compaction, config) = (Compaction::new(0), config());
         compaction.applying(&entries(20, 1), &config);
         assert_eq!(compaction.flushed(20, 20, &config, Some(5)), 5);
-        compaction.ask(9);
+        compaction.request(9);
         assert_eq!(compaction.flushed(20, 20, &config, Some(5)), 9);
     }
 }

@@ -48,11 +48,11 @@ pub struct Config {
     /// Above this many WAL segments, the groups that pin the oldest one are compacted early.
     pub max_segments: usize,
     /// A member is stalled when pending WAL or state I/O makes no progress for this long.
-    pub still_after: Duration,
+    pub stall_threshold: Duration,
     /// A member is slow when its write latency has been ten times that of its peers for this long.
-    pub slow_after: Duration,
+    pub slow_threshold: Duration,
     /// Minimum time between two leadership transfers started by a degraded leader.
-    pub hand_over_every: Duration,
+    pub min_transfer_interval: Duration,
 }
 
 /// The largest snapshot chunk that a receiver accepts, in bytes.
@@ -81,9 +81,9 @@ impl Config {
             chunk_window: 4,
             segment_bytes: 64 << 20,
             max_segments: 8,
-            still_after: Duration::from_secs(2),
-            slow_after: Duration::from_secs(10),
-            hand_over_every: Duration::from_secs(30),
+            stall_threshold: Duration::from_secs(2),
+            slow_threshold: Duration::from_secs(10),
+            min_transfer_interval: Duration::from_secs(30),
         }
     }
 

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use quorate_raft::{Entry, Payload};
 use quorate_store::{Batch, BatchWrite, Disk, MapStore, MemFs, Read, StateStore};
 
-use crate::ask::{Refused, Write};
 use crate::command::{Body, Command};
 use crate::keys::{self, Space};
 use crate::machine::{StateMachine, check_command};
+use crate::request::{Refused, Write};
 use crate::tasks::{Context, run};
 use crate::types::GroupId;
 use crate::work::{Task, TaskResult};
@@ -61,7 +61,13 @@ fn write(command: &Bytes, level: u32) -> Payload {
         command: command.clone(),
     };
     let body = Body::write(write, level);
-    Payload::Command(Command { led_ms: 0, body }.encode())
+    Payload::Command(
+        Command {
+            leader_time_ms: 0,
+            body,
+        }
+        .encode(),
+    )
 }
 
 /// Applies entries from index 1 on, as a build that knows feature level 1.

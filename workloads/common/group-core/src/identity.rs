@@ -13,7 +13,7 @@ use crate::paths;
 
 const VERSION: u32 = 1;
 /// Maximum number of quarantined data directories kept. The latest is always kept.
-const KEPT: usize = 2;
+const MAX_QUARANTINED: usize = 2;
 
 /// A member's identity, read before anything else is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,9 +26,9 @@ pub struct Identity {
     pub fresh: bool,
     /// True once a WAL has been created on this disk. Before that the member has promised nothing. After that, a missing
     /// WAL means lost votes.
-    pub begun: bool,
+    pub log_created: bool,
     /// The removed identity whose data was just quarantined.
-    pub set_aside: Option<MemberId>,
+    pub quarantined: Option<MemberId>,
     /// Why the identity cannot be trusted.
     pub damage: Option<String>,
 }
@@ -62,8 +62,8 @@ impl Identity {
             id: MemberId(0),
             cluster: cluster.into(),
             fresh: false,
-            begun: true,
-            set_aside: None,
+            log_created: true,
+            quarantined: None,
             damage: Some(format!(
                 "{why}; remove this member and give it an empty folder"
             )),
@@ -82,7 +82,7 @@ pub fn open_identity(
     disk: &Disk,
     cluster: &str,
     name: &str,
-    drawn: MemberId,
+    new_id: MemberId,
     data: &[&str],
 ) -> Result<Identity, IdentityError> {
     let disk = &**disk;
@@ -104,18 +104,18 @@ pub fn open_identity(
             disk,
             &OnDisk {
                 cluster: cluster.into(),
-                id: drawn.0,
+                id: new_id.0,
                 earlier: Vec::new(),
                 begun: false,
                 name: name.into(),
             },
         )?;
         return Ok(Identity {
-            id: drawn,
+            id: new_id,
             cluster: cluster.into(),
             fresh: true,
-            begun: false,
-            set_aside: None,
+            log_created: false,
+            quarantined: None,
             damage: None,
         });
     };
@@ -150,18 +150,18 @@ pub fn open_identity(
             id,
             cluster: found.cluster,
             fresh: false,
-            begun: found.begun,
-            set_aside: None,
+            log_created: found.begun,
+            quarantined: None,
             damage: None,
         });
     }
-    set_aside(disk, found, name, drawn)?;
+    quarantine(disk, found, name, new_id)?;
     Ok(Identity {
-        id: drawn,
+        id: new_id,
         cluster: cluster.into(),
         fresh: true,
-        begun: false,
-        set_aside: Some(id),
+        log_created: false,
+        quarantined: Some(id),
         damage: None,
     })
 }
@@ -177,8 +177,11 @@ pub(crate) fn mark_removed(disk: &dyn FileSystem, id: MemberId) -> Result<(), At
 }
 
 /// Durably records that the WAL exists. Must happen before the member takes part in any group.
-pub(crate) fn begin(disk: &dyn FileSystem, identity: &Identity) -> Result<(), IdentityError> {
-    if identity.begun {
+pub(crate) fn mark_log_created(
+    disk: &dyn FileSystem,
+    identity: &Identity,
+) -> Result<(), IdentityError> {
+    if identity.log_created {
         return Ok(());
     }
     match read(disk) {
@@ -206,7 +209,7 @@ pub(crate) fn current(disk: &dyn FileSystem) -> Option<MemberId> {
 }
 
 /// The directory entries that belong to the current identity: all but the identity files and quarantined data.
-fn names_held(disk: &dyn FileSystem) -> io::Result<Vec<String>> {
+fn data_entries(disk: &dyn FileSystem) -> io::Result<Vec<String>> {
     let mut names = disk.list(Path::new(""))?;
     names.retain(|name| {
         let stays = name == paths::IDENTITY || name == paths::REMOVED || name == "lost+found";
@@ -216,22 +219,22 @@ fn names_held(disk: &dyn FileSystem) -> io::Result<Vec<String>> {
 }
 
 /// The size of the current identity's data in bytes.
-pub(crate) fn held(disk: &dyn FileSystem) -> io::Result<u64> {
-    let mut names = names_held(disk)?.into_iter();
+pub(crate) fn data_size(disk: &dyn FileSystem) -> io::Result<u64> {
+    let mut names = data_entries(disk)?.into_iter();
     names.try_fold(0, |sum, name| Ok(sum + disk.size(Path::new(&name))?))
 }
 
 /// Moves the data into a quarantine directory, then replaces the identity file. The replacement is the commit point:
 /// after an earlier crash, the next start resumes the move.
-fn set_aside(
+fn quarantine(
     disk: &dyn FileSystem,
     found: OnDisk,
     name: &str,
-    drawn: MemberId,
+    new_id: MemberId,
 ) -> Result<(), IdentityError> {
-    let folder = PathBuf::from(paths::set_aside(MemberId(found.id)));
+    let folder = PathBuf::from(paths::quarantine_dir(MemberId(found.id)));
     disk.create_dir_all(&folder)?;
-    for held in names_held(disk)? {
+    for held in data_entries(disk)? {
         disk.rename(Path::new(&held), &folder.join(&held))?;
     }
     let content = found.encode_to_vec();
@@ -241,16 +244,16 @@ fn set_aside(
     earlier.extend(found.earlier);
     // The new identity will need as much again, and space to grow.
     let room = disk.available()? / 2 >= disk.size(&folder)?;
-    earlier.truncate(if room { KEPT } else { 1 });
+    earlier.truncate(if room { MAX_QUARANTINED } else { 1 });
     let kept: Vec<String> = earlier
         .iter()
-        .map(|id| paths::set_aside(MemberId(*id)))
+        .map(|id| paths::quarantine_dir(MemberId(*id)))
         .collect();
     write(
         disk,
         &OnDisk {
             cluster: found.cluster,
-            id: drawn.0,
+            id: new_id.0,
             earlier,
             begun: false,
             name: name.into(),
@@ -349,13 +352,13 @@ mod tests {
         (mem.clone(), Arc::new(mem))
     }
 
-    fn open(disk: &Disk, drawn: u64) -> Identity {
-        open_identity(disk, "cluster", "m-0", MemberId(drawn), &[]).unwrap()
+    fn open(disk: &Disk, new_id: u64) -> Identity {
+        open_identity(disk, "cluster", "m-0", MemberId(new_id), &[]).unwrap()
     }
 
     /// Opens the disk under another member's name.
-    fn open_copy(disk: &Disk, drawn: u64) -> Identity {
-        open_identity(disk, "cluster", "m-1", MemberId(drawn), &[]).unwrap()
+    fn open_copy(disk: &Disk, new_id: u64) -> Identity {
+        open_identity(disk, "cluster", "m-1", MemberId(new_id), &[]).unwrap()
     }
 
     fn put(disk: &Disk, path: &str) {
@@ -366,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_is_drawn_once() {
+    fn identity_is_generated_once() {
         let (_, disk) = disk();
         let first = open(&disk, 5);
         assert_eq!((first.id, first.fresh), (MemberId(5), true));
@@ -379,25 +382,29 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_one_member_s() {
+    fn disk_belongs_to_one_member() {
         let (_, disk) = disk();
         open(&disk, 5);
         let copy = open_copy(&disk, 6);
         assert_eq!((copy.id, copy.fresh), (MemberId(0), false));
         let why = copy.damage.unwrap();
         assert!(why.contains("of m-0, and this is m-1"), "{why}");
-        assert_eq!(open(&disk, 7).id, MemberId(5), "the owner's identity is unchanged");
+        assert_eq!(
+            open(&disk, 7).id,
+            MemberId(5),
+            "the owner's identity is unchanged"
+        );
 
         // A copy of a removed member's disk does not get a new identity under another name.
         mark_removed(&*disk, MemberId(5)).unwrap();
         let copy = open_copy(&disk, 8);
         assert_eq!(copy.id, MemberId(0));
-        assert_eq!(open(&disk, 9).set_aside, Some(MemberId(5)));
+        assert_eq!(open(&disk, 9).quarantined, Some(MemberId(5)));
         assert!(open_copy(&disk, 8).damage.is_some());
     }
 
     #[test]
-    fn an_identity_without_a_name_gets_that_of_who_opens_it() {
+    fn unnamed_identity_takes_the_name_of_the_opener() {
         let (_, disk) = disk();
         let unnamed = OnDisk {
             cluster: "cluster".into(),
@@ -407,7 +414,7 @@ mod tests {
         };
         write(&*disk, &unnamed).unwrap();
         let found = open(&disk, 6);
-        assert_eq!((found.id, found.begun), (MemberId(5), true));
+        assert_eq!((found.id, found.log_created), (MemberId(5), true));
         assert!(open_copy(&disk, 8).damage.is_some());
     }
 
@@ -418,11 +425,14 @@ mod tests {
         let found = open(&disk, 7);
         assert_eq!((found.id, found.fresh), (MemberId(0), false));
         assert!(found.damage.is_some_and(|why| why.contains("`log`")));
-        assert!(!exists(&*disk, paths::IDENTITY), "no identity was generated");
+        assert!(
+            !exists(&*disk, paths::IDENTITY),
+            "no identity was generated"
+        );
     }
 
     #[test]
-    fn damage_is_told() {
+    fn corrupt_identity_is_reported() {
         let (mem, disk) = disk();
         open(&disk, 5);
         mem.flip(Path::new("identity"), 26, 0);
@@ -432,7 +442,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_identity_s_data_is_set_aside_and_the_latest_two_are_kept() {
+    fn removed_data_is_quarantined_and_the_latest_two_are_kept() {
         let (_, disk) = disk();
         open(&disk, 1);
         for id in 1..=4 {
@@ -440,18 +450,18 @@ mod tests {
             mark_removed(&*disk, MemberId(id)).unwrap();
             let next = open(&disk, id + 1);
             assert_eq!(
-                (next.id, next.fresh, next.set_aside),
+                (next.id, next.fresh, next.quarantined),
                 (MemberId(id + 1), true, Some(MemberId(id)))
             );
             assert!(
-                disk.open(&Path::new(&paths::set_aside(MemberId(id))).join("log/segment"))
+                disk.open(&Path::new(&paths::quarantine_dir(MemberId(id))).join("log/segment"))
                     .is_ok()
             );
         }
         let expected = [
             "identity".into(),
-            paths::set_aside(MemberId(3)),
-            paths::set_aside(MemberId(4)),
+            paths::quarantine_dir(MemberId(3)),
+            paths::quarantine_dir(MemberId(4)),
         ];
         assert_eq!(disk.list(Path::new("")).unwrap(), expected);
     }
@@ -464,17 +474,17 @@ mod tests {
             put(&disk, "log/segment");
             let mut segment = disk.open(Path::new("log/segment")).unwrap();
             segment.write_at(0, &[7; 100]).unwrap();
-            assert_eq!(held(&*disk).unwrap(), 100);
+            assert_eq!(data_size(&*disk).unwrap(), 100);
             mem.set_available(if id == 3 { 199 } else { 200 });
             mark_removed(&*disk, MemberId(id)).unwrap();
             open(&disk, id + 1);
         }
-        let expected = ["identity".into(), paths::set_aside(MemberId(3))];
+        let expected = ["identity".into(), paths::quarantine_dir(MemberId(3))];
         assert_eq!(disk.list(Path::new("")).unwrap(), expected);
     }
 
     #[test]
-    fn setting_aside_survives_a_crash_anywhere() {
+    fn quarantine_survives_a_crash_at_any_point() {
         for seed in 0..300 {
             let (mem, disk) = disk();
             let mut rng = fastrand::Rng::with_seed(seed);
@@ -489,7 +499,7 @@ mod tests {
             assert!(!exists(&*disk, "log"), "seed {seed}");
             assert!(!exists(&*disk, "removed"), "seed {seed}");
             assert!(
-                disk.open(&Path::new(&paths::set_aside(MemberId(1))).join("log/segment"))
+                disk.open(&Path::new(&paths::quarantine_dir(MemberId(1))).join("log/segment"))
                     .is_ok(),
                 "seed {seed}"
             );

@@ -126,9 +126,9 @@ fn replace(
             writes: writes.collect(),
         })
     })?;
-    let place = BatchWrite::Put(keys::key(group, Space::Meta, keys::META), meta.encode());
+    let meta_write = BatchWrite::Put(keys::key(group, Space::Meta, keys::META), meta.encode());
     store.write(Batch {
-        writes: vec![place, BatchWrite::Delete(installing(group))],
+        writes: vec![meta_write, BatchWrite::Delete(installing(group))],
     })?;
     Ok(store.flush()?)
 }

@@ -2,10 +2,10 @@
 
 use quorate_raft::{Contact, MemberId, Ticket, WriteId};
 
-use crate::ask::{Reply, Request};
-use crate::fitness::Ailment;
+use crate::health::Degradation;
 use crate::message::PeerMessage;
 use crate::record::Record;
+use crate::request::{Reply, Request};
 use crate::types::GroupId;
 use crate::work::{Task, TaskResult};
 
@@ -93,13 +93,13 @@ pub enum Effect {
         reply: Reply,
     },
     /// This degraded leader started a leadership transfer. Only for logs and metrics.
-    HandsOver {
+    TransferStarted {
         /// The group.
         group: GroupId,
         /// The transferee.
         to: MemberId,
         /// The reason for the transfer.
-        ailment: Ailment,
+        degradation: Degradation,
     },
     /// Delete old WAL segments with [`crate::LogWriter::drop_below`].
     DropSegments {

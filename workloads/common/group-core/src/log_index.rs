@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_segment_goes_when_no_group_needs_it_and_none_before_it_stays() {
+    fn unneeded_segments_are_dropped_oldest_first() {
         let mut index = LogIndex::default();
         assert_eq!(index.first_needed(|_| 0), None);
         index.note(1, 1, 10);

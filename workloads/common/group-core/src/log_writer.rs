@@ -11,15 +11,15 @@ use crate::types::GroupId;
 
 /// The vote and log start of every group. Each new segment begins with it, so that older segments can be deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Marks(BTreeMap<GroupId, Mark>);
+pub(crate) struct Checkpoint(BTreeMap<GroupId, GroupCheckpoint>);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Mark {
+struct GroupCheckpoint {
     vote: Vote,
     start: Option<LogStart>,
 }
 
-impl Marks {
+impl Checkpoint {
     /// Updates the checkpoint with an appended record.
     pub(crate) fn note(&mut self, record: &Record) {
         let mark = self.0.entry(record.group()).or_default();
@@ -36,7 +36,7 @@ impl Marks {
         }
     }
 
-    fn checkpoint(&self) -> Vec<Vec<u8>> {
+    fn encode(&self) -> Vec<Vec<u8>> {
         let records = self.0.iter().flat_map(|(group, mark)| {
             let vote = Record::Vote {
                 group: *group,
@@ -56,15 +56,15 @@ impl Marks {
 #[derive(Debug)]
 pub struct LogWriter {
     log: SegmentLog,
-    marks: Marks,
+    checkpoint: Checkpoint,
     waiting: Vec<(WriteId, u64)>,
 }
 
 impl LogWriter {
-    pub(crate) fn new(log: SegmentLog, marks: Marks) -> Self {
+    pub(crate) fn new(log: SegmentLog, marks: Checkpoint) -> Self {
         Self {
             log,
-            marks,
+            checkpoint: marks,
             waiting: Vec::new(),
         }
     }
@@ -74,9 +74,9 @@ impl LogWriter {
     pub fn append(&mut self, id: WriteId, records: &[Record]) -> Result<(), LogError> {
         let encoded: Vec<Vec<u8>> = records.iter().map(Record::encode).collect();
         let slices: Vec<&[u8]> = encoded.iter().map(Vec::as_slice).collect();
-        let segment = self.log.append(&slices, &mut || self.marks.checkpoint())?;
+        let segment = self.log.append(&slices, &mut || self.checkpoint.encode())?;
         for record in records {
-            self.marks.note(record);
+            self.checkpoint.note(record);
         }
         self.waiting.push((id, segment));
         Ok(())
@@ -123,12 +123,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_sync_serves_all_that_was_appended_and_a_new_segment_begins_with_the_marks() {
+    fn one_sync_covers_all_appends_and_new_segment_starts_with_checkpoint() {
         let disk: quorate_store::Disk = Arc::new(MemFs::default());
         let options = LogOptions { segment_bytes: 400 };
         let (log, _) =
             SegmentLog::open(disk.clone(), "log", options.clone(), &mut |_, _| Ok(())).unwrap();
-        let mut writer = LogWriter::new(log, Marks::default());
+        let mut writer = LogWriter::new(log, Checkpoint::default());
         assert_eq!(writer.sync().unwrap().map(|_| ()), None);
         let vote = |term| Record::Vote {
             group: 3,

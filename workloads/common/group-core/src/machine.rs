@@ -5,9 +5,9 @@ use std::fmt::{Debug, Display};
 use bytes::Bytes;
 use quorate_store::StateError;
 
-use crate::ask::Refused;
 use crate::keys::{self, Space};
 use crate::overlay::Overlay;
+use crate::request::Refused;
 use crate::types::GroupId;
 
 /// A replicated state machine. It must be deterministic: no clock, no randomness and no state outside the transaction.

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use quorate_raft::Message;
 
-use crate::ask::Reply;
-use crate::fitness::Fitness;
+use crate::health::NodeHealth;
+use crate::request::Reply;
 use crate::types::{GroupId, SnapshotFile};
 
 /// A message of a group.
@@ -15,7 +15,7 @@ pub struct PeerMessage {
     /// The payload.
     pub body: PeerBody,
     /// The sender's health report, attached to one message per heartbeat interval.
-    pub fitness: Option<Fitness>,
+    pub health: Option<NodeHealth>,
 }
 
 /// The payload of a [`PeerMessage`].

@@ -130,7 +130,7 @@ mod tests {
     use crate::testing::configuration;
 
     #[test]
-    fn what_was_encoded_comes_back_and_another_format_is_refused() {
+    fn meta_round_trips_and_rejects_other_versions() {
         let applied = SnapshotMeta {
             index: 9,
             term: 3,

@@ -8,7 +8,7 @@ quorate_planted::bugs! {
     /// The applied index is written in a batch of its own, after what was applied.
     AppliedIndexNotAtomic,
     /// The log is compacted up to the applied index, even if the state is not durable.
-    LogCutBeyondDurable,
+    CompactsBeyondDurable,
     /// A snapshot is installed without the install marker.
     SnapshotInstallNotMarked,
     /// A forwarded command is sent twice under different request ids, as a careless retry would do.
@@ -16,11 +16,11 @@ quorate_planted::bugs! {
     /// Commands are stamped with the leader's local clock.
     SessionsByOwnClock,
     /// A stale read's bound counts from the ReadIndex response instead of the request.
-    StaleAgeCountsFromAnswer,
+    StalenessCountsFromResponse,
     /// A degraded leader never transfers leadership.
-    LeadsOnWhateverAilsIt,
+    DegradedLeaderStays,
     /// A degraded leader transfers to the most caught-up voter, even if that voter is degraded too.
-    HandsOverToTheSick,
+    TransfersToDegradedPeer,
     /// A pending command is reported as refused when a snapshot covers its entry.
     CoveredIsRefused,
 }

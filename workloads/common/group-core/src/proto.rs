@@ -262,7 +262,7 @@ pub(crate) struct Opened {
 impl From<&types::Outcome> for Outcome {
     fn from(outcome: &types::Outcome) -> Self {
         let kind = match outcome {
-            types::Outcome::Answer(answer) => OutcomeKind::Answer(answer.clone()),
+            types::Outcome::Response(answer) => OutcomeKind::Answer(answer.clone()),
             types::Outcome::Opened {
                 session,
                 lifetime_ms,
@@ -286,7 +286,7 @@ impl TryFrom<Outcome> for types::Outcome {
     fn try_from(outcome: Outcome) -> Result<Self, CodecError> {
         Ok(
             match outcome.kind.ok_or(CodecError::Missing("an outcome"))? {
-                OutcomeKind::Answer(answer) => Self::Answer(answer),
+                OutcomeKind::Answer(answer) => Self::Response(answer),
                 OutcomeKind::Opened(opened) => Self::Opened {
                     session: opened.session,
                     lifetime_ms: opened.lifetime_ms,

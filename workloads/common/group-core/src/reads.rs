@@ -21,7 +21,7 @@ struct Reader {
 
 #[derive(Debug)]
 struct Batch {
-    mark: u64,
+    request_id: u64,
     /// When the ReadIndex request was sent.
     sent: Now,
     readers: Vec<Reader>,
@@ -40,7 +40,7 @@ pub(crate) struct Reads {
     arrived: Vec<Reader>,
     /// Start a round even without readers, so that stale reads get a recent bound.
     wanted: bool,
-    under_way: Option<Batch>,
+    in_flight: Option<Batch>,
     confirmed: VecDeque<Confirmed>,
     /// Send time of the latest ReadIndex request whose index is applied locally.
     fresh: Option<Now>,
@@ -48,7 +48,7 @@ pub(crate) struct Reads {
 
 impl Reads {
     /// Queues a linearizable read.
-    pub(crate) fn arrive(&mut self, shared: &Shared, now: Now, ticket: Ticket) {
+    pub(crate) fn enqueue(&mut self, shared: &Shared, now: Now, ticket: Ticket) {
         self.arrived.push(Reader {
             ticket,
             deadline: now + shared.config.request_timeout,
@@ -65,25 +65,28 @@ impl Reads {
 
     /// Begins a round if one is needed and none is in flight. Returns its request id.
     pub(crate) fn begin(&mut self, shared: &mut Shared, now: Now) -> Option<u64> {
-        if self.under_way.is_some() || (self.arrived.is_empty() && !self.wanted) {
+        if self.in_flight.is_some() || (self.arrived.is_empty() && !self.wanted) {
             return None;
         }
         self.wanted = false;
-        let mark = shared.mark();
-        self.under_way = Some(Batch {
-            mark,
+        let request_id = shared.next_request_id();
+        self.in_flight = Some(Batch {
+            request_id,
             sent: now,
             readers: std::mem::take(&mut self.arrived),
         });
-        Some(mark)
+        Some(request_id)
     }
 
     /// The core has confirmed the round: its reads are linearizable once `index` is applied.
-    pub(crate) fn confirm(&mut self, mark: u64, index: Index, now: Now) {
-        let Some(batch) = self.under_way.take_if(|batch| batch.mark == mark) else {
+    pub(crate) fn confirm(&mut self, request_id: u64, index: Index, now: Now) {
+        let Some(batch) = self
+            .in_flight
+            .take_if(|batch| batch.request_id == request_id)
+        else {
             return;
         };
-        let sent = if planted!(StaleAgeCountsFromAnswer) {
+        let sent = if planted!(StalenessCountsFromResponse) {
             now
         } else {
             batch.sent
@@ -100,8 +103,10 @@ impl Reads {
     }
 
     /// Handles a refused round and returns its readers; `None` if the id is not that of the round in flight.
-    pub(crate) fn refuse(&mut self, mark: u64) -> Option<Vec<Ticket>> {
-        let batch = self.under_way.take_if(|batch| batch.mark == mark)?;
+    pub(crate) fn refuse(&mut self, request_id: u64) -> Option<Vec<Ticket>> {
+        let batch = self
+            .in_flight
+            .take_if(|batch| batch.request_id == request_id)?;
         Some(
             batch
                 .readers
@@ -155,7 +160,7 @@ impl Reads {
     pub(crate) fn deadline(&self) -> Option<Now> {
         let confirmed = self.confirmed.iter().map(|confirmed| &confirmed.readers);
         let lists = confirmed
-            .chain(self.under_way.iter().map(|batch| &batch.readers))
+            .chain(self.in_flight.iter().map(|batch| &batch.readers))
             .chain([&self.arrived]);
         // Each list is in order of arrival.
         lists
@@ -169,8 +174,8 @@ impl Reads {
             .confirmed
             .iter_mut()
             .map(|confirmed| &mut confirmed.readers);
-        let under_way = self.under_way.iter_mut().map(|batch| &mut batch.readers);
-        confirmed.chain(under_way).chain([&mut self.arrived])
+        let in_flight = self.in_flight.iter_mut().map(|batch| &mut batch.readers);
+        confirmed.chain(in_flight).chain([&mut self.arrived])
     }
 }
 
@@ -195,9 +200,9 @@ mod tests {
     fn a_read_joins_only_a_round_begun_after_it_arrived() {
         let (mut reads, mut shared) = (Reads::default(), shared());
         assert_eq!(reads.begin(&mut shared, ms(0)), None);
-        reads.arrive(&shared, ms(1), 1);
+        reads.enqueue(&shared, ms(1), 1);
         let first = reads.begin(&mut shared, ms(1)).unwrap();
-        reads.arrive(&shared, ms(2), 2);
+        reads.enqueue(&shared, ms(2), 2);
         assert_eq!(reads.begin(&mut shared, ms(2)), None, "one is under way");
         reads.confirm(first, 10, ms(3));
         assert!(reads.release(9).is_empty());
@@ -208,11 +213,11 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_read_is_bounded_by_the_question_not_by_the_answer() {
+    fn staleness_counts_from_request_not_response() {
         let (mut reads, mut shared) = (Reads::default(), shared());
         assert_eq!(reads.stale(&shared, ms(1)), None);
-        let mark = reads.begin(&mut shared, ms(2)).unwrap();
-        reads.confirm(mark, 10, ms(50));
+        let request_id = reads.begin(&mut shared, ms(2)).unwrap();
+        reads.confirm(request_id, 10, ms(50));
         assert_eq!(reads.stale(&shared, ms(60)), None, "not applied yet");
         assert!(reads.release(10).is_empty());
         assert_eq!(reads.stale(&shared, ms(60)), Some(ms(2)));
@@ -227,14 +232,14 @@ mod tests {
     }
 
     #[test]
-    fn whoever_waits_too_long_is_let_go_wherever_it_waits() {
+    fn reads_time_out_in_every_queue() {
         let (mut reads, mut shared) = (Reads::default(), shared());
-        reads.arrive(&shared, ms(0), 1);
+        reads.enqueue(&shared, ms(0), 1);
         let first = reads.begin(&mut shared, ms(0)).unwrap();
         reads.confirm(first, 10, ms(1));
-        reads.arrive(&shared, ms(1), 2);
+        reads.enqueue(&shared, ms(1), 2);
         reads.begin(&mut shared, ms(1));
-        reads.arrive(&shared, ms(2), 3);
+        reads.enqueue(&shared, ms(2), 3);
         assert_eq!(reads.deadline(), Some(ms(5000)));
         assert!(reads.expire(ms(4999)).is_empty());
         assert_eq!(reads.expire(ms(5001)), [1, 2]);

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_encoded_comes_back() {
+    fn records_round_trip() {
         let records = [
             Record::Vote {
                 group: 7,

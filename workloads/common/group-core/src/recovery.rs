@@ -10,7 +10,7 @@ use quorate_store::{
 
 use crate::compaction::Compaction;
 use crate::config::Config;
-use crate::group::Start;
+use crate::group::GroupInit;
 use crate::groups::Groups;
 use crate::identity::{self, Identity, IdentityError};
 use crate::install;
@@ -81,19 +81,19 @@ pub fn recover(
     }
     match read(&config, identity, disk, store, now) {
         Ok(recovered) => Ok(recovered),
-        Err(Trouble::Damage(why)) => {
+        Err(RecoveryFailure::Damage(why)) => {
             damaged(format!("{why}; remove this member and add a new one"))
         }
-        Err(Trouble::Error(error)) => Err(error),
+        Err(RecoveryFailure::Error(error)) => Err(error),
     }
 }
 
-enum Trouble {
+enum RecoveryFailure {
     Damage(String),
     Error(RecoverError),
 }
 
-impl From<LogError> for Trouble {
+impl From<LogError> for RecoveryFailure {
     fn from(error: LogError) -> Self {
         match error {
             LogError::Corrupt { .. } => Self::Damage(error.to_string()),
@@ -102,13 +102,13 @@ impl From<LogError> for Trouble {
     }
 }
 
-impl From<IdentityError> for Trouble {
+impl From<IdentityError> for RecoveryFailure {
     fn from(error: IdentityError) -> Self {
         Self::Error(RecoverError::Identity(error))
     }
 }
 
-impl From<StateError> for Trouble {
+impl From<StateError> for RecoveryFailure {
     fn from(error: StateError) -> Self {
         match error {
             StateError::Io(error) => Self::Error(error.into()),
@@ -117,7 +117,7 @@ impl From<StateError> for Trouble {
     }
 }
 
-impl From<SnapshotError> for Trouble {
+impl From<SnapshotError> for RecoveryFailure {
     fn from(error: SnapshotError) -> Self {
         match error {
             SnapshotError::State(error) => error.into(),
@@ -138,19 +138,19 @@ fn read(
     disk: &Disk,
     store: &dyn StateStore,
     now: Now,
-) -> Result<Recovered, Trouble> {
+) -> Result<Recovered, RecoveryFailure> {
     let stored = groups_of(store)?;
     let names = disk
         .list(Path::new(paths::LOG))
         .map_err(RecoverError::from)
-        .map_err(Trouble::Error)?;
-    if names.is_empty() && (identity.begun || !stored.is_empty()) {
+        .map_err(RecoveryFailure::Error)?;
+    if names.is_empty() && (identity.log_created || !stored.is_empty()) {
         // Its votes are gone with it.
-        return Err(Trouble::Damage("the log is missing".into()));
+        return Err(RecoveryFailure::Damage("the log is missing".into()));
     }
-    if identity.begun && !names.iter().any(|name| name == NEWEST) {
+    if identity.log_created && !names.iter().any(|name| name == NEWEST) {
         // Without this file, missing segments cannot be detected.
-        return Err(Trouble::Damage(format!(
+        return Err(RecoveryFailure::Damage(format!(
             "the log's file `{NEWEST}` is missing"
         )));
     }
@@ -160,12 +160,12 @@ fn read(
     };
     let visit = &mut |segment, bytes: &[u8]| replay.visit(segment, bytes);
     let (log, found) = SegmentLog::open(disk.clone(), paths::LOG, options, visit)?;
-    identity::begin(&**disk, identity)?;
+    identity::mark_log_created(&**disk, identity)?;
     replay.index.touch(log.segment());
     let Replay {
         mut groups,
         index,
-        marks,
+        checkpoint: marks,
     } = replay;
     for group in stored {
         groups.entry(group).or_default();
@@ -181,7 +181,7 @@ fn read(
     }
     install::clean(&**disk)
         .map_err(RecoverError::from)
-        .map_err(Trouble::Error)?;
+        .map_err(RecoveryFailure::Error)?;
     let groups = Groups::new(config.clone(), identity.id, starts, index);
     Ok(Recovered {
         groups,
@@ -198,15 +198,15 @@ fn start(
     group: GroupId,
     log: GroupLog,
     now: Now,
-) -> Result<Start, Trouble> {
-    let in_group = |why: String| Trouble::Damage(format!("group {group}: {why}"));
+) -> Result<GroupInit, RecoveryFailure> {
+    let in_group = |why: String| RecoveryFailure::Damage(format!("group {group}: {why}"));
     install::finish(disk, store, group)?;
     let meta = Meta::read(store, group)?;
     let removed = install::removed(store, group)?;
     let (vote, log_start, entries) = log.finish().map_err(in_group)?;
     let (level, known) = (meta.level, config.feature_level);
     if level > known {
-        return Err(Trouble::Error(RecoverError::Newer { level, known }));
+        return Err(RecoveryFailure::Error(RecoverError::Newer { level, known }));
     }
     let configuration = meta.applied.configuration.clone();
     let compaction = Compaction::recovered(meta.applied.index, &entries, config);
@@ -218,7 +218,7 @@ fn start(
     };
     let raft = Raft::new(config.raft(id, group), restored, now)
         .map_err(|error| in_group(error.to_string()))?;
-    Ok(Start {
+    Ok(GroupInit {
         raft,
         configuration,
         removed,

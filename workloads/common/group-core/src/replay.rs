@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_raft::{Entry, Index, LogStart, Position, Vote};
 
 use crate::log_index::LogIndex;
-use crate::log_writer::Marks;
+use crate::log_writer::Checkpoint;
 use crate::record::Record;
 use crate::types::GroupId;
 
@@ -14,7 +14,7 @@ use crate::types::GroupId;
 pub(crate) struct Replay {
     pub groups: BTreeMap<GroupId, GroupLog>,
     pub index: LogIndex,
-    pub marks: Marks,
+    pub checkpoint: Checkpoint,
 }
 
 /// One group's replayed log.
@@ -31,7 +31,7 @@ impl Replay {
     pub(crate) fn visit(&mut self, segment: u64, bytes: &[u8]) -> Result<(), String> {
         let record = Record::decode(bytes).map_err(|error| error.to_string())?;
         self.index.touch(segment);
-        self.marks.note(&record);
+        self.checkpoint.note(&record);
         let group = self.groups.entry(record.group()).or_default();
         match record {
             Record::Vote { group: id, vote } => {
@@ -157,13 +157,13 @@ mod tests {
     }
 
     #[test]
-    fn later_entries_replace_what_was_at_their_place() {
+    fn later_entries_overwrite_the_same_index() {
         let found = replay(&[entries(1..=5, 1), entries(3..=3, 2)]).unwrap();
         assert_eq!(found, (0, vec![(1, 1), (2, 1), (3, 2)]));
     }
 
     #[test]
-    fn a_start_drops_what_is_before_it_and_after_it_only_if_it_says_so() {
+    fn start_record_drops_prefix_and_optionally_suffix() {
         assert_eq!(
             replay(&[entries(1..=5, 1), start(3, false)]).unwrap(),
             (3, vec![(4, 1), (5, 1)])
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_is_only_good_below_a_later_start() {
+    fn gap_is_valid_only_below_a_later_start() {
         let records = [start(2, false), entries(6..=8, 1)];
         assert!(replay(&records).is_err());
         assert_eq!(

@@ -5,18 +5,18 @@ use std::sync::Arc;
 
 use quorate_raft::{Contact, Index, LogStart, MemberId, Now, Ticket, WriteId};
 
-use crate::ask::{Refused, Reply};
 use crate::config::Config;
-use crate::fitness::Watch;
+use crate::health::HealthMonitor;
 use crate::io::Effect;
 use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
 use crate::record::Record;
+use crate::request::{Refused, Reply};
 use crate::types::GroupId;
 use crate::work::Task;
 
 /// Maximum number of remembered sender contacts.
-const MAX_HEARD: usize = 1024;
+const MAX_SENDER_CONTACTS: usize = 1024;
 
 /// State shared by all groups for the lifetime of the process.
 #[derive(Debug)]
@@ -25,19 +25,19 @@ pub(crate) struct Shared {
     /// Checks commands before they are proposed.
     pub machine: Option<Arc<dyn StateMachine>>,
     pub id: MemberId,
-    pub fitness: Watch,
+    pub health: HealthMonitor,
     pub load: Load,
     /// The last id given to a request to the Raft core or a peer. It starts at a random value, so that a reply from
     /// before a restart matches nothing.
-    next_mark: u64,
+    last_request_id: u64,
     /// Contacts that senders report, for replying to members that are not in any local configuration yet.
-    heard: BTreeMap<MemberId, Contact>,
+    sender_contacts: BTreeMap<MemberId, Contact>,
     /// The id of this round's [`Effect::Log`], if the round writes anything.
     pub write: WriteId,
     pub records: Vec<Record>,
     pub sends: Vec<Effect>,
     /// Describes acknowledged data that this round found missing from the disk.
-    pub lost: Option<String>,
+    pub data_loss: Option<String>,
 }
 
 /// Pending requests across all groups.
@@ -54,29 +54,29 @@ impl Shared {
             config,
             machine: None,
             id,
-            fitness: Watch::default(),
+            health: HealthMonitor::default(),
             load: Load::default(),
-            next_mark,
-            heard: BTreeMap::new(),
+            last_request_id: next_mark,
+            sender_contacts: BTreeMap::new(),
             write: 1,
             records: Vec::new(),
             sends: Vec::new(),
-            lost: None,
+            data_loss: None,
         }
     }
 
-    pub(crate) fn pass(&mut self, now: Now) {
-        self.fitness.pass(now, &self.config);
+    pub(crate) fn advance_time(&mut self, now: Now) {
+        self.health.advance_time(now, &self.config);
     }
 
     /// Re-evaluates this member's degradation. Returns true if it changed.
-    pub(crate) fn judge(&mut self) -> bool {
-        self.fitness.judge(&self.config)
+    pub(crate) fn evaluate_health(&mut self) -> bool {
+        self.health.evaluate(&self.config)
     }
 
-    pub(crate) fn mark(&mut self) -> u64 {
-        self.next_mark += 1;
-        self.next_mark
+    pub(crate) fn next_request_id(&mut self) -> u64 {
+        self.last_request_id += 1;
+        self.last_request_id
     }
 
     /// Admits a request of `bytes` bytes, or names the limit that is reached.
@@ -103,23 +103,25 @@ impl Shared {
     }
 
     /// Releases the capacity of a completed request.
-    pub(crate) fn discharge(&mut self, bytes: usize) {
+    pub(crate) fn release(&mut self, bytes: usize) {
         self.load.requests = self.load.requests.saturating_sub(1);
         self.load.bytes = self.load.bytes.saturating_sub(bytes);
     }
 
-    pub(crate) fn hear(&mut self, from: MemberId, contact: Contact) {
-        if self.heard.get(&from) == Some(&contact) {
+    pub(crate) fn record_contact(&mut self, from: MemberId, contact: Contact) {
+        if self.sender_contacts.get(&from) == Some(&contact) {
             return;
         }
-        if self.heard.len() >= MAX_HEARD && !self.heard.contains_key(&from) {
-            self.heard.pop_first();
+        if self.sender_contacts.len() >= MAX_SENDER_CONTACTS
+            && !self.sender_contacts.contains_key(&from)
+        {
+            self.sender_contacts.pop_first();
         }
-        self.heard.insert(from, contact);
+        self.sender_contacts.insert(from, contact);
     }
 
-    pub(crate) fn heard(&self, id: MemberId) -> Option<&Contact> {
-        self.heard.get(&id)
+    pub(crate) fn sender_contact(&self, id: MemberId) -> Option<&Contact> {
+        self.sender_contacts.get(&id)
     }
 }
 
@@ -152,12 +154,14 @@ impl Round<'_> {
         after: Option<WriteId>,
     ) {
         let Shared {
-            fitness, config, ..
+            health: fitness,
+            config,
+            ..
         } = &mut *self.shared;
         let message = PeerMessage {
             group: self.group,
             body,
-            fitness: fitness.tell(to, after.is_some(), config),
+            health: fitness.report_if_due(to, after.is_some(), config),
         };
         self.shared.sends.push(Effect::Send {
             to,
@@ -186,12 +190,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_so_many_strangers_are_remembered() {
+    fn sender_contacts_are_bounded() {
         let mut shared = Shared::new(Config::new(Contact::default(), 1), MemberId(0));
-        for id in 1..=MAX_HEARD as u64 + 1 {
-            shared.hear(MemberId(id), Contact::default());
+        for id in 1..=MAX_SENDER_CONTACTS as u64 + 1 {
+            shared.record_contact(MemberId(id), Contact::default());
         }
-        assert_eq!(shared.heard.len(), MAX_HEARD);
-        assert!(shared.heard(MemberId(MAX_HEARD as u64 + 1)).is_some());
+        assert_eq!(shared.sender_contacts.len(), MAX_SENDER_CONTACTS);
+        assert!(
+            shared
+                .sender_contact(MemberId(MAX_SENDER_CONTACTS as u64 + 1))
+                .is_some()
+        );
     }
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use quorate_store::StateError;
 
-use crate::command::InSession;
+use crate::command::SessionWrite;
 use crate::keys::{self, Space};
 use crate::meta::{Meta, damaged};
 use crate::overlay::Overlay;
@@ -22,7 +22,7 @@ pub(crate) enum Verdict {
     /// The write is new. Apply it, then call [`Sessions::cache_outcome`].
     Apply(Session),
     /// The write must not be applied. Reply with this outcome.
-    Answered(Outcome),
+    Skip(Outcome),
 }
 
 /// A session as it is stored, by id.
@@ -33,12 +33,12 @@ pub(crate) struct Session {
     #[prost(uint64, tag = "2")]
     deadline_ms: u64,
     #[prost(message, optional, tag = "3")]
-    kept: Option<Kept>,
+    kept: Option<CachedOutcome>,
 }
 
 /// The outcome of a session's latest write.
 #[derive(Clone, PartialEq, prost::Message)]
-struct Kept {
+struct CachedOutcome {
     #[prost(uint64, tag = "1")]
     sequence: u64,
     #[prost(bytes = "bytes", tag = "2")]
@@ -114,9 +114,9 @@ impl Sessions<'_, '_> {
     }
 
     /// Checks a write's sequence number. Every write renews a live session.
-    pub(crate) fn judge(&mut self, write: &InSession) -> Result<Verdict, StateError> {
+    pub(crate) fn check(&mut self, write: &SessionWrite) -> Result<Verdict, StateError> {
         let Some(session) = self.live(write.id)? else {
-            return Ok(Verdict::Answered(Outcome::SessionGone));
+            return Ok(Verdict::Skip(Outcome::SessionGone));
         };
         let outcome = match &session.kept {
             Some(kept) if write.sequence < kept.sequence => Outcome::SequenceTooLow {
@@ -137,13 +137,18 @@ impl Sessions<'_, '_> {
             _ => return Ok(Verdict::Apply(session)),
         };
         self.renew(write.id, session);
-        Ok(Verdict::Answered(outcome))
+        Ok(Verdict::Skip(outcome))
     }
 
     /// Caches an applied write's outcome for retries.
-    pub(crate) fn keep(&mut self, write: &InSession, mut session: Session, outcome: &Outcome) {
+    pub(crate) fn cache_outcome(
+        &mut self,
+        write: &SessionWrite,
+        mut session: Session,
+        outcome: &Outcome,
+    ) {
         let digest = write.digest.clone();
-        session.kept = Some(Kept {
+        session.kept = Some(CachedOutcome {
             sequence: write.sequence,
             digest,
             outcome: Some(outcome.into()),
@@ -220,17 +225,17 @@ mod tests {
         }
 
         fn write(&mut self, at_ms: u64, id: u64, sequence: u64, digest: &'static str) -> Outcome {
-            let write = InSession {
+            let write = SessionWrite {
                 id,
                 sequence,
                 digest: Bytes::from_static(digest.as_bytes()),
             };
-            self.with(at_ms, |sessions| match sessions.judge(&write).unwrap() {
-                Verdict::Answered(outcome) => outcome,
+            self.with(at_ms, |sessions| match sessions.check(&write).unwrap() {
+                Verdict::Skip(outcome) => outcome,
                 Verdict::Apply(session) => {
                     let outcome =
-                        Outcome::Answer(Bytes::from(format!("{sequence}{digest}@{at_ms}")));
-                    sessions.keep(&write, session, &outcome);
+                        Outcome::Response(Bytes::from(format!("{sequence}{digest}@{at_ms}")));
+                    sessions.cache_outcome(&write, session, &outcome);
                     outcome
                 }
             })
@@ -249,11 +254,11 @@ mod tests {
     }
 
     fn answer(text: &'static str) -> Outcome {
-        Outcome::Answer(Bytes::from_static(text.as_bytes()))
+        Outcome::Response(Bytes::from_static(text.as_bytes()))
     }
 
     #[test]
-    fn each_number_is_applied_once_and_answered_as_the_first_time() {
+    fn each_sequence_is_applied_once_and_retries_get_the_cached_outcome() {
         let mut table = Table::default();
         assert_eq!(
             table.open(10, 7, 100),
@@ -283,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn number_zero_is_a_number() {
+    fn sequence_zero_is_valid() {
         let mut table = Table::default();
         table.open(10, 7, 100);
         assert_eq!(table.write(20, 7, 0, "a"), answer("0a@20"));
@@ -291,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_lives_its_lifetime_from_its_last_write_on_by_the_logs_clock() {
+    fn session_expires_by_the_log_clock_after_its_last_write() {
         let mut table = Table::default();
         table.open(1000, 7, 100);
         assert_eq!(table.write(1100, 7, 1, "a"), answer("1a@1100"));
@@ -303,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn each_term_counts_on_from_where_the_clock_stood() {
+    fn session_clock_continues_across_terms() {
         let mut table = Table::default();
         table.open(5000, 7, 100);
         table.meta.term_began_ms = table.meta.clock_ms;
@@ -316,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_bounded_and_expired_sessions_leave_it_a_bounded_number_at_a_time() {
+    fn table_size_and_expiry_batches_are_bounded() {
         let mut table = Table::default();
         for index in 1..=100 {
             assert!(
@@ -325,14 +330,14 @@ mod tests {
             );
         }
         assert_eq!(table.open(10, 101, 10), Outcome::SessionsFull);
-        let last = InSession {
+        let last = SessionWrite {
             id: 100,
             sequence: 1,
             digest: Bytes::new(),
         };
-        let verdict = table.with(1000, |sessions| sessions.judge(&last)).unwrap();
+        let verdict = table.with(1000, |sessions| sessions.check(&last)).unwrap();
         assert!(
-            matches!(verdict, Verdict::Answered(Outcome::SessionGone)),
+            matches!(verdict, Verdict::Skip(Outcome::SessionGone)),
             "expired, if not removed yet"
         );
         assert_eq!(table.meta.sessions, 100 - MAX_EXPIRED as u64);

@@ -261,8 +261,9 @@ impl Reader {
     fn next(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, SnapshotError> {
         match self.frame()? {
             (PAIRS, content) => {
-                let pairs = pairs(content)
-                    .ok_or_else(|| SnapshotError::Damaged("a frame ends inside a key-value pair".into()))?;
+                let pairs = pairs(content).ok_or_else(|| {
+                    SnapshotError::Damaged("a frame ends inside a key-value pair".into())
+                })?;
                 self.count += pairs.len() as u64;
                 Ok(Some(pairs))
             }
@@ -396,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn it_holds_the_group_s_state_and_nothing_else() {
+    fn snapshot_holds_only_the_state_of_its_group() {
         let (disk, store) = (MemFs::default(), store(600));
         let file = write(&disk, &*store.view().unwrap(), GROUP).unwrap();
         assert_eq!(file.meta.index, 9);
@@ -409,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn every_flipped_bit_and_every_other_length_is_seen() {
+    fn bit_flips_and_wrong_lengths_are_detected() {
         let (disk, store) = (MemFs::default(), store(0));
         let file = write(&disk, &*store.view().unwrap(), GROUP).unwrap();
         let path = paths::snapshot(GROUP, &file);
@@ -442,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_half_installed_state_is_not_taken() {
+    fn no_snapshot_is_taken_during_an_install() {
         let (disk, store) = (MemFs::default(), store(0));
         let file = SnapshotFile {
             meta: SnapshotMeta::default(),

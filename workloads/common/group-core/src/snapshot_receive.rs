@@ -34,11 +34,11 @@ pub(crate) enum Action {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Reception {
+enum Phase {
     Opening,
     Receiving,
     /// All chunks are written.
-    Whole,
+    Complete,
     Installing,
 }
 
@@ -46,7 +46,7 @@ enum Reception {
 struct Incoming {
     from: MemberId,
     snapshot: SnapshotFile,
-    reception: Reception,
+    phase: Phase,
     /// Bytes in the part file.
     have: u64,
     queue: VecDeque<Bytes>,
@@ -67,17 +67,17 @@ impl Receiver {
         if let Some(current) = &mut self.current {
             if current.snapshot == snapshot {
                 current.from = from;
-                let idle = current.reception == Reception::Receiving && !current.writing;
+                let idle = current.phase == Phase::Receiving && !current.writing;
                 return idle.then(|| current.want());
             }
-            if current.reception == Reception::Installing {
+            if current.phase == Phase::Installing {
                 return None;
             }
         }
         self.current = Some(Incoming {
             from,
             snapshot: snapshot.clone(),
-            reception: Reception::Opening,
+            phase: Phase::Opening,
             have: 0,
             queue: VecDeque::new(),
             queued: 0,
@@ -92,10 +92,10 @@ impl Receiver {
             .current
             .as_mut()
             .filter(|current| current.snapshot == *snapshot)?;
-        if current.reception != Reception::Opening {
+        if current.phase != Phase::Opening {
             return None;
         }
-        current.reception = Reception::Receiving;
+        current.phase = Phase::Receiving;
         current.progress(have)
     }
 
@@ -117,7 +117,7 @@ impl Receiver {
         let sound = !data.is_empty()
             && data.len() <= crate::config::MAX_CHUNK_BYTES
             && crc32fast::hash(&data) == crc;
-        let room = current.reception == Reception::Receiving && current.queue.len() < MAX_QUEUED;
+        let room = current.phase == Phase::Receiving && current.queue.len() < MAX_QUEUED;
         if current.from != from || !fits || !room || !sound {
             return None;
         }
@@ -135,9 +135,7 @@ impl Receiver {
         else {
             return Vec::new();
         };
-        if current.reception != Reception::Receiving
-            || !std::mem::replace(&mut current.writing, false)
-        {
+        if current.phase != Phase::Receiving || !std::mem::replace(&mut current.writing, false) {
             return Vec::new();
         }
         current.queued -= have.saturating_sub(current.have).min(current.queued);
@@ -146,10 +144,10 @@ impl Receiver {
     }
 
     /// The snapshot, if it is complete and ready to install.
-    pub(crate) fn whole(&self) -> Option<&SnapshotFile> {
+    pub(crate) fn complete(&self) -> Option<&SnapshotFile> {
         self.current
             .as_ref()
-            .filter(|current| current.reception == Reception::Whole)
+            .filter(|current| current.phase == Phase::Complete)
             .map(|current| &current.snapshot)
     }
 
@@ -158,8 +156,8 @@ impl Receiver {
         let current = self
             .current
             .as_mut()
-            .filter(|current| current.reception == Reception::Whole)?;
-        current.reception = Reception::Installing;
+            .filter(|current| current.phase == Phase::Complete)?;
+        current.phase = Phase::Installing;
         Some(current.snapshot.clone())
     }
 
@@ -172,9 +170,8 @@ impl Receiver {
 
     /// Abandons the transfer after a file task failed; the next offer restarts it. A complete snapshot is unaffected.
     pub(crate) fn failed(&mut self) {
-        self.current.take_if(|current| {
-            matches!(current.reception, Reception::Opening | Reception::Receiving)
-        });
+        self.current
+            .take_if(|current| matches!(current.phase, Phase::Opening | Phase::Receiving));
     }
 
     /// Whether anything is being received.
@@ -197,7 +194,7 @@ impl Incoming {
         if have < self.snapshot.size {
             return Some(self.want());
         }
-        self.reception = Reception::Whole;
+        self.phase = Phase::Complete;
         None
     }
 
@@ -262,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn pieces_are_written_in_order_one_at_a_time() {
+    fn chunks_are_written_in_order_one_at_a_time() {
         let mut receiver = receiving();
         assert!(matches!(
             chunk(&mut receiver, 0, 10),
@@ -276,14 +273,14 @@ mod tests {
         assert_eq!(receiver.written(&file(1), 20), [want(FROM, 20)]);
         assert!(chunk(&mut receiver, 20, 10).is_some());
         assert_eq!(receiver.written(&file(1), 30), []);
-        assert_eq!(receiver.whole(), Some(&file(1)));
+        assert_eq!(receiver.complete(), Some(&file(1)));
         assert_eq!(receiver.install(), Some(file(1)));
-        assert_eq!((receiver.install(), receiver.whole()), (None, None));
+        assert_eq!((receiver.install(), receiver.complete()), (None, None));
         assert_eq!(receiver.end(), Some((FROM, file(1))));
     }
 
     #[test]
-    fn pieces_that_do_not_fit_are_dropped() {
+    fn invalid_chunks_are_dropped() {
         let mut receiver = receiving();
         assert_eq!(chunk(&mut receiver, 10, 10), None, "a gap");
         assert_eq!(chunk(&mut receiver, 0, 31), None, "more than there is");
@@ -308,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn another_leader_takes_over_the_same_snapshot_where_it_was() {
+    fn new_leader_resumes_the_same_snapshot() {
         let mut receiver = receiving();
         chunk(&mut receiver, 0, 10);
         assert_eq!(
@@ -321,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn another_snapshot_takes_its_place_unless_it_is_being_installed() {
+    fn new_offer_replaces_current_snapshot_unless_installing() {
         let mut receiver = receiving();
         assert!(matches!(
             receiver.offered(FROM, file(2)),

@@ -19,7 +19,7 @@ const MAX_OFFERS: u32 = 30;
 
 /// After a failed snapshot write, the next attempt waits this multiple of [`SendConfig::retry`]. On a nearly full disk,
 /// each attempt briefly fills the remaining space.
-const SPARED: u32 = 5;
+const WRITE_BACKOFF_FACTOR: u32 = 5;
 
 /// An action for the group to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub(crate) enum Action {
 
 /// Flow control and retry settings.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pace {
+pub(crate) struct SendConfig {
     /// Chunk size in bytes.
     pub chunk: usize,
     /// Maximum number of chunks in flight.
@@ -82,7 +82,7 @@ pub(crate) struct Sender {
     old: Vec<Arc<SnapshotFile>>,
     taking: bool,
     /// No snapshot is written for a follower before this time.
-    spared_until: Now,
+    backoff_until: Now,
     /// Followers that wait for a snapshot to be written, with the minimum index that each needs.
     waiting: BTreeMap<MemberId, Index>,
     transfers: BTreeMap<MemberId, Transfer>,
@@ -95,16 +95,16 @@ impl Sender {
         to: MemberId,
         at_least: Index,
         now: Now,
-        pace: Pace,
+        config: SendConfig,
     ) -> Vec<Action> {
         match self
             .current
             .clone()
             .filter(|file| file.meta.index >= at_least)
         {
-            Some(file) => vec![self.offer(to, file, now, pace)],
+            Some(file) => vec![self.offer(to, file, now, config)],
             // The Raft core asks again when the follower next responds.
-            None if now < self.spared_until => vec![Action::Done { to, index: None }],
+            None if now < self.backoff_until => vec![Action::Done { to, index: None }],
             None => {
                 self.waiting.insert(to, at_least);
                 self.take()
@@ -122,7 +122,12 @@ impl Sender {
     }
 
     /// The snapshot file was written.
-    pub(crate) fn taken(&mut self, file: SnapshotFile, now: Now, pace: Pace) -> Vec<Action> {
+    pub(crate) fn taken(
+        &mut self,
+        file: SnapshotFile,
+        now: Now,
+        config: SendConfig,
+    ) -> Vec<Action> {
         self.taking = false;
         let file = Arc::new(file);
         match &self.current {
@@ -133,14 +138,14 @@ impl Sender {
         let waiting = std::mem::take(&mut self.waiting);
         waiting
             .into_iter()
-            .flat_map(|(to, at_least)| self.need(to, at_least, now, pace))
+            .flat_map(|(to, at_least)| self.need(to, at_least, now, config))
             .collect()
     }
 
     /// Handles a failed snapshot write by failing the transfers that wait for it. The Raft core requests them again.
-    pub(crate) fn not_taken(&mut self, now: Now, pace: Pace) -> Vec<Action> {
+    pub(crate) fn not_taken(&mut self, now: Now, config: SendConfig) -> Vec<Action> {
         self.taking = false;
-        self.spared_until = now + pace.retry * SPARED;
+        self.backoff_until = now + config.retry * WRITE_BACKOFF_FACTOR;
         std::mem::take(&mut self.waiting)
             .into_keys()
             .map(|to| Action::Done { to, index: None })
@@ -154,7 +159,7 @@ impl Sender {
         snapshot: &SnapshotFile,
         offset: Option<u64>,
         now: Now,
-        pace: Pace,
+        config: SendConfig,
     ) -> Vec<Action> {
         let Some(transfer) = self
             .transfers
@@ -179,8 +184,8 @@ impl Sender {
             return Vec::new();
         }
         transfer.offers = 0;
-        transfer.retry_at = now + pace.retry;
-        self.go_on(from, pace)
+        transfer.retry_at = now + config.retry;
+        self.read_next_chunk(from, config)
     }
 
     /// Handles a completed chunk read.
@@ -190,7 +195,7 @@ impl Sender {
         snapshot: &Arc<SnapshotFile>,
         offset: u64,
         data: Bytes,
-        pace: Pace,
+        config: SendConfig,
     ) -> Vec<Action> {
         let Some(transfer) = self
             .transfers
@@ -211,7 +216,7 @@ impl Sender {
                 data,
             });
         }
-        actions.extend(self.go_on(to, pace));
+        actions.extend(self.read_next_chunk(to, config));
         actions
     }
 
@@ -231,7 +236,7 @@ impl Sender {
 
     /// Repeats offers for stalled transfers, aborts those with too many offers, and removes unused files. A snapshot
     /// older than `log_start` is outdated.
-    pub(crate) fn tick(&mut self, now: Now, log_start: Index, pace: Pace) -> Vec<Action> {
+    pub(crate) fn tick(&mut self, now: Now, log_start: Index, config: SendConfig) -> Vec<Action> {
         let late = self
             .transfers
             .iter()
@@ -247,7 +252,7 @@ impl Sender {
                 actions.push(Action::Done { to, index: None });
             } else {
                 transfer.offers += 1;
-                transfer.retry_at = now + pace.retry;
+                transfer.retry_at = now + config.retry;
                 actions.push(Action::Offer(to, transfer.snapshot.clone()));
             }
         }
@@ -288,8 +293,14 @@ impl Sender {
         !self.transfers.is_empty() || !self.waiting.is_empty()
     }
 
-    fn offer(&mut self, to: MemberId, snapshot: Arc<SnapshotFile>, now: Now, pace: Pace) -> Action {
-        let retry_at = now + pace.retry;
+    fn offer(
+        &mut self,
+        to: MemberId,
+        snapshot: Arc<SnapshotFile>,
+        now: Now,
+        config: SendConfig,
+    ) -> Action {
+        let retry_at = now + config.retry;
         let transfer = Transfer {
             snapshot: snapshot.clone(),
             acked: 0,
@@ -302,11 +313,11 @@ impl Sender {
         Action::Offer(to, snapshot)
     }
 
-    fn go_on(&mut self, to: MemberId, pace: Pace) -> Vec<Action> {
+    fn read_next_chunk(&mut self, to: MemberId, config: SendConfig) -> Vec<Action> {
         let Some(transfer) = self.transfers.get_mut(&to) else {
             return Vec::new();
         };
-        let window = (pace.chunk * pace.window) as u64;
+        let window = (config.chunk * config.window) as u64;
         let may_send =
             transfer.sent < transfer.snapshot.size && transfer.sent - transfer.acked < window;
         if transfer.reading || !may_send {
@@ -317,7 +328,7 @@ impl Sender {
             to,
             snapshot: transfer.snapshot.clone(),
             offset: transfer.sent,
-            len: pace.chunk,
+            len: config.chunk,
         }]
     }
 
@@ -337,7 +348,7 @@ mod tests {
 
     use super::*;
 
-    const PACE: Pace = Pace {
+    const SEND_CONFIG: SendConfig = SendConfig {
         chunk: 10,
         window: 2,
         retry: Duration::from_secs(1),
@@ -374,9 +385,9 @@ mod tests {
 
     fn offered() -> (Sender, Arc<SnapshotFile>) {
         let mut sender = Sender::default();
-        assert_eq!(sender.need(TO, 5, secs(0), PACE), [Action::Take]);
-        assert_eq!(sender.need(TO, 6, secs(0), PACE), []);
-        let actions = sender.taken(file(9), secs(0), PACE);
+        assert_eq!(sender.need(TO, 5, secs(0), SEND_CONFIG), [Action::Take]);
+        assert_eq!(sender.need(TO, 6, secs(0), SEND_CONFIG), []);
+        let actions = sender.taken(file(9), secs(0), SEND_CONFIG);
         let [Action::Offer(TO, snapshot)] = &actions[..] else {
             panic!("{actions:?}")
         };
@@ -388,112 +399,123 @@ mod tests {
     }
 
     #[test]
-    fn who_answers_is_waited_for_anew() {
+    fn response_resets_the_retry_deadline() {
         let (mut sender, snapshot) = offered();
-        let wanted = sender.wanted(TO, &snapshot, Some(0), secs(3), PACE);
+        let wanted = sender.wanted(TO, &snapshot, Some(0), secs(3), SEND_CONFIG);
         assert_eq!((wanted, sender.deadline()), (vec![read(0)], Some(secs(4))));
     }
 
     #[test]
-    fn pieces_go_out_within_the_window_and_the_end_is_told() {
+    fn chunks_respect_the_window_and_completion_is_reported() {
         let (mut sender, snapshot) = offered();
         assert_eq!(
-            sender.wanted(TO, &snapshot, Some(0), secs(0), PACE),
+            sender.wanted(TO, &snapshot, Some(0), secs(0), SEND_CONFIG),
             [read(0)]
         );
-        let actions = sender.read(TO, &snapshot, 0, data(10), PACE);
+        let actions = sender.read(TO, &snapshot, 0, data(10), SEND_CONFIG);
         assert!(
             matches!(&actions[..], [Action::Chunk { offset: 0, .. }, next] if *next == read(10))
         );
-        let actions = sender.read(TO, &snapshot, 10, data(10), PACE);
+        let actions = sender.read(TO, &snapshot, 10, data(10), SEND_CONFIG);
         assert!(
             matches!(&actions[..], [Action::Chunk { offset: 10, .. }]),
             "the window is full: {actions:?}"
         );
         assert_eq!(
-            sender.wanted(TO, &snapshot, Some(10), secs(0), PACE),
+            sender.wanted(TO, &snapshot, Some(10), secs(0), SEND_CONFIG),
             [read(20)]
         );
         assert_eq!(
-            sender.wanted(TO, &snapshot, Some(10), secs(0), PACE),
+            sender.wanted(TO, &snapshot, Some(10), secs(0), SEND_CONFIG),
             [],
             "a duplicate"
         );
         assert_eq!(
-            sender.wanted(TO, &snapshot, Some(35), secs(0), PACE),
+            sender.wanted(TO, &snapshot, Some(35), secs(0), SEND_CONFIG),
             [done(Some(9))]
         );
         assert!(!sender.is_busy());
     }
 
     #[test]
-    fn after_a_loss_the_offer_is_repeated_and_its_answer_says_where_to_go_on() {
+    fn offer_is_repeated_after_loss_and_resumes_at_receiver_offset() {
         let (mut sender, snapshot) = offered();
-        sender.wanted(TO, &snapshot, Some(0), secs(0), PACE);
-        sender.read(TO, &snapshot, 0, data(10), PACE);
+        sender.wanted(TO, &snapshot, Some(0), secs(0), SEND_CONFIG);
+        sender.read(TO, &snapshot, 0, data(10), SEND_CONFIG);
         assert_eq!(
-            sender.tick(secs(1), 0, PACE),
+            sender.tick(secs(1), 0, SEND_CONFIG),
             [Action::Offer(TO, snapshot.clone())]
         );
         // The receiver lost data, so the chunk being read is useless.
-        assert_eq!(sender.wanted(TO, &snapshot, Some(3), secs(1), PACE), []);
-        assert_eq!(sender.read(TO, &snapshot, 10, data(10), PACE), [read(3)]);
+        assert_eq!(
+            sender.wanted(TO, &snapshot, Some(3), secs(1), SEND_CONFIG),
+            []
+        );
+        assert_eq!(
+            sender.read(TO, &snapshot, 10, data(10), SEND_CONFIG),
+            [read(3)]
+        );
     }
 
     #[test]
-    fn a_silent_receiver_is_given_up() {
+    fn transfer_to_a_silent_receiver_is_aborted() {
         let (mut sender, _) = offered();
-        let given_up = (1..100).find(|second| sender.tick(secs(*second), 0, PACE) == [done(None)]);
+        let given_up =
+            (1..100).find(|second| sender.tick(secs(*second), 0, SEND_CONFIG) == [done(None)]);
         assert_eq!(given_up, Some(u64::from(MAX_OFFERS)));
         assert_eq!(sender.deadline(), None);
     }
 
     #[test]
-    fn a_file_is_used_again_while_the_log_reaches_back_to_it_and_removed_when_nobody_needs_it() {
+    fn snapshot_file_is_reused_until_outdated_then_removed() {
         let (mut sender, snapshot) = offered();
         drop(snapshot);
         let other = MemberId(3);
         assert!(matches!(
-            &sender.need(other, 9, secs(0), PACE)[..],
+            &sender.need(other, 9, secs(0), SEND_CONFIG)[..],
             [Action::Offer(..)]
         ));
-        assert_eq!(sender.need(other, 10, secs(0), PACE), [Action::Take]);
+        assert_eq!(sender.need(other, 10, secs(0), SEND_CONFIG), [Action::Take]);
         assert!(
-            matches!(&sender.taken(file(12), secs(0), PACE)[..], [Action::Offer(to, _)] if *to == other)
+            matches!(&sender.taken(file(12), secs(0), SEND_CONFIG)[..], [Action::Offer(to, _)] if *to == other)
         );
         assert_eq!(
-            sender.tick(secs(0), 5, PACE),
+            sender.tick(secs(0), 5, SEND_CONFIG),
             [],
             "still being sent to the first"
         );
-        sender.wanted(TO, &file(9), None, secs(0), PACE);
+        sender.wanted(TO, &file(9), None, secs(0), SEND_CONFIG);
         assert_eq!(
-            sender.tick(secs(0), 5, PACE),
+            sender.tick(secs(0), 5, SEND_CONFIG),
             [Action::Remove(Arc::new(file(9)))]
         );
         sender.stop();
-        assert_eq!(sender.tick(secs(0), 12, PACE), []);
+        assert_eq!(sender.tick(secs(0), 12, SEND_CONFIG), []);
         assert_eq!(
-            sender.tick(secs(0), 13, PACE),
+            sender.tick(secs(0), 13, SEND_CONFIG),
             [Action::Remove(Arc::new(file(12)))]
         );
     }
 
     #[test]
-    fn a_file_that_cannot_be_written_or_read_is_asked_for_again() {
+    fn snapshot_is_retaken_after_write_or_read_failure() {
         let mut sender = Sender::default();
-        sender.need(TO, 5, secs(0), PACE);
-        assert_eq!(sender.not_taken(secs(0), PACE), [done(None)]);
-        assert_eq!(sender.need(TO, 5, secs(4), PACE), [done(None)], "backing off");
-        assert_eq!(sender.need(TO, 5, secs(5), PACE), [Action::Take]);
-        assert!(!sender.not_taken(secs(5), PACE).is_empty());
+        sender.need(TO, 5, secs(0), SEND_CONFIG);
+        assert_eq!(sender.not_taken(secs(0), SEND_CONFIG), [done(None)]);
+        assert_eq!(
+            sender.need(TO, 5, secs(4), SEND_CONFIG),
+            [done(None)],
+            "backing off"
+        );
+        assert_eq!(sender.need(TO, 5, secs(5), SEND_CONFIG), [Action::Take]);
+        assert!(!sender.not_taken(secs(5), SEND_CONFIG).is_empty());
         let (mut sender, snapshot) = offered();
         drop(snapshot);
         assert_eq!(sender.unreadable(TO), [done(None)]);
         assert_eq!(
-            sender.tick(secs(0), 0, PACE),
+            sender.tick(secs(0), 0, SEND_CONFIG),
             [Action::Remove(Arc::new(file(9)))]
         );
-        assert_eq!(sender.need(TO, 5, secs(0), PACE), [Action::Take]);
+        assert_eq!(sender.need(TO, 5, secs(0), SEND_CONFIG), [Action::Take]);
     }
 }

@@ -88,14 +88,14 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
             .remove(&paths::snapshot(group, &snapshot))
             .map(|()| TaskResult::Removed)
             .map_err(SnapshotError::from),
-        Task::StandAside => {
+        Task::MarkRemoved => {
             let failed = |why| TaskResult::Failed { task: kind, why };
-            return stand_aside(disk).map_or_else(failed, |()| TaskResult::StoodAside);
+            return mark_identity_removed(disk).map_or_else(failed, |()| TaskResult::MarkedRemoved);
         }
-        Task::SetAside => {
-            return room_for_another(disk)
-                .and_then(|()| stand_aside(disk))
-                .map_or_else(TaskResult::NotSetAside, |()| TaskResult::StoodAside);
+        Task::Quarantine => {
+            return check_quarantine_space(disk)
+                .and_then(|()| mark_identity_removed(disk))
+                .map_or_else(TaskResult::QuarantineFailed, |()| TaskResult::MarkedRemoved);
         }
     };
     match done {
@@ -231,8 +231,8 @@ fn install_result(context: &Context<'_>, snapshot: SnapshotFile) -> TaskResult {
 }
 
 /// Checks that twice the data size is free. The new identity needs as much space again, plus room to grow.
-fn room_for_another(disk: &dyn FileSystem) -> Result<(), String> {
-    let sizes = identity::held(disk).and_then(|held| Ok((held, disk.available()?)));
+fn check_quarantine_space(disk: &dyn FileSystem) -> Result<(), String> {
+    let sizes = identity::data_size(disk).and_then(|held| Ok((held, disk.available()?)));
     let (held, free) = sizes.map_err(|error| error.to_string())?;
     match free / 2 < held {
         true => Err(format!(
@@ -242,7 +242,7 @@ fn room_for_another(disk: &dyn FileSystem) -> Result<(), String> {
     }
 }
 
-fn stand_aside(disk: &dyn FileSystem) -> Result<(), String> {
+fn mark_identity_removed(disk: &dyn FileSystem) -> Result<(), String> {
     let id = identity::current(disk).ok_or("the identity cannot be read")?;
     identity::mark_removed(disk, id).map_err(|error| error.to_string())
 }

@@ -21,7 +21,7 @@ pub struct SnapshotFile {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The state machine's response. Retries get the response of the first attempt.
-    Answer(Bytes),
+    Response(Bytes),
     /// A session was opened.
     Opened {
         /// The session id.

@@ -64,9 +64,9 @@ pub enum Task {
     /// Remove an unused snapshot file.
     RemoveSnapshot(Arc<SnapshotFile>),
     /// Durably mark this identity as removed. The next start quarantines its data.
-    StandAside,
+    MarkRemoved,
     /// Like `MarkRemoved`, for damaged data. Fails if the disk has too little room left for a new member.
-    SetAside,
+    Quarantine,
 }
 
 impl Task {
@@ -89,8 +89,8 @@ impl Task {
             Task::WritePart { .. } => TaskKind::WritePart,
             Task::Install { .. } => TaskKind::Install,
             Task::RemoveSnapshot(_) => TaskKind::RemoveSnapshot,
-            Task::StandAside => TaskKind::StandAside,
-            Task::SetAside => TaskKind::SetAside,
+            Task::MarkRemoved => TaskKind::MarkRemoved,
+            Task::Quarantine => TaskKind::Quarantine,
         }
     }
 }
@@ -115,9 +115,9 @@ pub enum TaskKind {
     /// [`Task::RemoveSnapshot`].
     RemoveSnapshot,
     /// [`Task::MarkRemoved`].
-    StandAside,
+    MarkRemoved,
     /// [`Task::Quarantine`].
-    SetAside,
+    Quarantine,
 }
 
 /// The result of a [`Task`].
@@ -185,9 +185,9 @@ pub enum TaskResult {
     /// The file was removed.
     Removed,
     /// The removal marker is durable.
-    StoodAside,
+    MarkedRemoved,
     /// The damaged data could not be quarantined, for the given reason.
-    NotSetAside(String),
+    QuarantineFailed(String),
     /// A file could not be read or written, for example on a full disk. The task is retried later.
     Failed {
         /// The failed task.

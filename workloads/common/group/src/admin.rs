@@ -11,9 +11,9 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use http::{Method, StatusCode, Uri};
 use quorate_group_core::{Reply, Request};
-use quorate_node::address::{name_fault, peer_address_fault};
+use quorate_node::address::{name_error, peer_address_error};
 use quorate_node::http::body;
-use quorate_node::http::problem::{Refusal, bad_request, internal, no_such_method, no_such_path};
+use quorate_node::http::problem::{ApiError, bad_request, internal, no_such_method, no_such_path};
 use quorate_raft::{Change, Contact, MemberId};
 use quorate_wire::{
     AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, RaiseLevel, SetAside, TransferLeader,
@@ -29,24 +29,24 @@ use crate::status::parse_id;
 const API: &str = "/admin/bootstrap, /admin/members, /admin/members/{id}/promote, /admin/members/{id}/remove, \
                    /admin/leader, /admin/snapshot, /admin/feature-level and /admin/set-aside";
 
-type Answer = Result<Json<ConfigurationStatus>, Refusal>;
+type AdminResult = Result<Json<ConfigurationStatus>, ApiError>;
 type Member = Result<Path<String>, PathRejection>;
 
 /// Far larger than any valid request body.
 const MAX_BODY_BYTES: usize = 64 << 10;
 
 /// Extracts a JSON body with a size limit and a timeout.
-struct Asked<T>(T);
+struct JsonBody<T>(T);
 
-impl<G: GroupAccess, T: DeserializeOwned> FromRequest<Arc<Admin<G>>> for Asked<T> {
-    type Rejection = Refusal;
+impl<G: GroupAccess, T: DeserializeOwned> FromRequest<Arc<Admin<G>>> for JsonBody<T> {
+    type Rejection = ApiError;
 
     async fn from_request(
         request: axum::extract::Request,
         admin: &Arc<Admin<G>>,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, ApiError> {
         let limit_name = "the size of such a body";
-        let body = body::json(request, admin.patience, MAX_BODY_BYTES, limit_name);
+        let body = body::json(request, admin.timeout, MAX_BODY_BYTES, limit_name);
         body.await.map(Self)
     }
 }
@@ -54,13 +54,13 @@ impl<G: GroupAccess, T: DeserializeOwned> FromRequest<Arc<Admin<G>>> for Asked<T
 /// The admin API's shared handler state.
 pub struct Admin<G> {
     group: G,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl<G: GroupAccess> Admin<G> {
     /// Creates the API. A change that takes longer than `timeout` is reported as having an unknown outcome.
-    pub fn new(group: G, patience: Duration) -> Self {
-        Self { group, patience }
+    pub fn new(group: G, timeout: Duration) -> Self {
+        Self { group, timeout }
     }
 
     /// The routes of the admin listener.
@@ -82,14 +82,14 @@ impl<G: GroupAccess> Admin<G> {
             )
             .route("/admin/leader", post(transfer::<G>).fallback(method))
             .route("/admin/snapshot", post(snapshot::<G>).fallback(method))
-            .route("/admin/set-aside", post(set_aside::<G>).fallback(method))
+            .route("/admin/set-aside", post(quarantine::<G>).fallback(method))
             .route("/admin/feature-level", post(raise::<G>).fallback(method))
             .fallback(|uri: Uri| async move { no_such_path(uri.path(), API) })
             .with_state(Arc::new(self))
     }
 
-    async fn change(&self, request: Request) -> Answer {
-        let reply = tokio::time::timeout(self.patience, self.group.request(request))
+    async fn change(&self, request: Request) -> AdminResult {
+        let reply = tokio::time::timeout(self.timeout, self.group.request(request))
             .await
             .unwrap_or(Reply::Unknown);
         match reply {
@@ -97,19 +97,19 @@ impl<G: GroupAccess> Admin<G> {
             Reply::Done | Reply::Transferred(true) | Reply::Outcome { .. } => {
                 Ok(self.configuration())
             }
-            Reply::Transferred(false) => Err(Refusal::new(
+            Reply::Transferred(false) => Err(ApiError::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "transfer-timed-out",
                 "Leadership transfer timed out",
                 "The target did not catch up within an election timeout, so the leader is unchanged. Try again.",
             )
-            .retry_after(self.patience)),
+            .retry_after(self.timeout)),
             Reply::Refused(why) => {
                 // The operator addresses members by name.
                 let leader = self.group.leader(&why).map(|leader| leader.name);
                 Err(refused(why, leader))
             }
-            Reply::Unknown => Err(Refusal::new(
+            Reply::Unknown => Err(ApiError::new(
                 StatusCode::GATEWAY_TIMEOUT,
                 "outcome-unknown",
                 "Outcome unknown",
@@ -131,8 +131,8 @@ impl<G: GroupAccess> Admin<G> {
 
 async fn bootstrap<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
-    Asked(body): Asked<Bootstrap>,
-) -> Answer {
+    JsonBody(body): JsonBody<Bootstrap>,
+) -> AdminResult {
     let Bootstrap { group, incarnation } = body;
     let only = admin.group.id();
     if group != only {
@@ -151,8 +151,8 @@ async fn members<G: GroupAccess>(State(admin): State<Arc<Admin<G>>>) -> Json<Con
 
 async fn add<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
-    Asked(body): Asked<AddLearner>,
-) -> Answer {
+    JsonBody(body): JsonBody<AddLearner>,
+) -> AdminResult {
     let AddLearner {
         configuration_index,
         id: learner,
@@ -161,10 +161,10 @@ async fn add<G: GroupAccess>(
     } = body;
     let learner = id(&learner, "id")?;
     // Both are stored in the configuration and every member dials the address, so validate them first.
-    if let Some(fault) = name_fault(&name) {
+    if let Some(fault) = name_error(&name) {
         return Err(bad_request("name", format!("It {fault}.")));
     }
-    if let Some(fault) = peer_address_fault(&address) {
+    if let Some(fault) = peer_address_error(&address) {
         return Err(bad_request("address", format!("It {fault}.")));
     }
     let change = Change::AddLearner(learner, Contact { name, address });
@@ -179,8 +179,8 @@ async fn add<G: GroupAccess>(
 async fn promote<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
     member: Member,
-    Asked(body): Asked<ChangeMember>,
-) -> Answer {
+    JsonBody(body): JsonBody<ChangeMember>,
+) -> AdminResult {
     let promote = BTreeSet::from([member_id(member)?]);
     let change = Change::Reconfigure {
         promote,
@@ -197,8 +197,8 @@ async fn promote<G: GroupAccess>(
 async fn remove<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
     member: Member,
-    Asked(body): Asked<ChangeMember>,
-) -> Answer {
+    JsonBody(body): JsonBody<ChangeMember>,
+) -> AdminResult {
     let remove = BTreeSet::from([member_id(member)?]);
     let change = Change::Reconfigure {
         promote: BTreeSet::new(),
@@ -214,45 +214,45 @@ async fn remove<G: GroupAccess>(
 
 async fn transfer<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
-    Asked(body): Asked<TransferLeader>,
-) -> Answer {
+    JsonBody(body): JsonBody<TransferLeader>,
+) -> AdminResult {
     let to = body.to.map(|to| id(&to, "to")).transpose()?;
     admin.change(Request::Transfer { to }).await
 }
 
-async fn set_aside<G: GroupAccess>(
+async fn quarantine<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
-    Asked(body): Asked<SetAside>,
-) -> Answer {
+    JsonBody(body): JsonBody<SetAside>,
+) -> AdminResult {
     let incarnation = id(&body.incarnation, "incarnation")?;
-    admin.change(Request::SetAside { incarnation }).await
+    admin.change(Request::Quarantine { incarnation }).await
 }
 
 async fn raise<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
-    Asked(RaiseLevel { level }): Asked<RaiseLevel>,
-) -> Answer {
-    admin.change(Request::Raise { level }).await
+    JsonBody(RaiseLevel { level }): JsonBody<RaiseLevel>,
+) -> AdminResult {
+    admin.change(Request::RaiseLevel { level }).await
 }
 
 /// The body of a request without parameters.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Nothing {}
+struct EmptyBody {}
 
 async fn snapshot<G: GroupAccess>(
     State(admin): State<Arc<Admin<G>>>,
-    Asked(Nothing {}): Asked<Nothing>,
-) -> Answer {
+    JsonBody(EmptyBody {}): JsonBody<EmptyBody>,
+) -> AdminResult {
     admin.change(Request::Snapshot).await
 }
 
 /// Parses the member id in the path. Invalid UTF-8 is reported like any other invalid id.
-fn member_id(member: Member) -> Result<MemberId, Refusal> {
+fn member_id(member: Member) -> Result<MemberId, ApiError> {
     id(&member.map(|Path(id)| id).unwrap_or_default(), "id")
 }
 
-fn id(text: &str, field: &str) -> Result<MemberId, Refusal> {
+fn id(text: &str, field: &str) -> Result<MemberId, ApiError> {
     parse_id(text).ok_or_else(|| {
         bad_request(
             field,

@@ -14,7 +14,7 @@ pub(crate) struct Budget {
 
 /// One request's part of the budget, released on drop.
 #[derive(Debug)]
-pub(crate) struct Share {
+pub(crate) struct Permit {
     budget: Arc<Budget>,
     bytes: usize,
 }
@@ -30,9 +30,9 @@ impl Budget {
     }
 
     /// Acquires a permit for a request of `bytes` bytes, or names the limit that is reached.
-    pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> Result<Share, String> {
+    pub(crate) fn take(self: &Arc<Self>, bytes: usize) -> Result<Permit, String> {
         // Add first and release on failure. Two racing callers may both be refused, but never both exceed the limit.
-        let share = Share {
+        let permit = Permit {
             budget: Arc::clone(self),
             bytes,
         };
@@ -50,7 +50,7 @@ impl Budget {
                 total - bytes
             ));
         }
-        Ok(share)
+        Ok(permit)
     }
 
     /// The number of pending requests.
@@ -64,7 +64,7 @@ impl Budget {
     }
 }
 
-impl Drop for Share {
+impl Drop for Permit {
     fn drop(&mut self) {
         self.budget.requests.fetch_sub(1, Ordering::Relaxed);
         self.budget.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_limits_hold_and_shares_come_back() {
+    fn both_limits_hold_and_permits_are_released() {
         let budget = Budget::new(2, 100);
         let (a, b) = (budget.take(50).unwrap(), budget.take(50).unwrap());
         assert!(budget.take(0).unwrap_err().contains("max-pending-requests"));

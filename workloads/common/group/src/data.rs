@@ -29,7 +29,7 @@ pub fn open(
     dir: &Path,
     cluster: &str,
     name: &str,
-    seam: impl FnOnce(Disk) -> Disk,
+    wrap_disk: impl FnOnce(Disk) -> Disk,
     open_store: impl FnOnce(&Path) -> Result<Arc<dyn StateStore>, StateError>,
 ) -> anyhow::Result<Data> {
     let disk = RealFs::open(dir).with_context(|| {
@@ -39,11 +39,11 @@ pub fn open(
         )
     })?;
     let lock = lock(dir)?;
-    let disk = seam(Arc::new(disk));
-    let drawn = MemberId(fastrand::u64(1..));
-    let mut identity = open_identity(&disk, cluster, name, drawn, &[STATE])
+    let disk = wrap_disk(Arc::new(disk));
+    let new_id = MemberId(fastrand::u64(1..));
+    let mut identity = open_identity(&disk, cluster, name, new_id, &[STATE])
         .with_context(|| format!("data-dir: {}", dir.display()))?;
-    if let Some(removed) = identity.set_aside {
+    if let Some(removed) = identity.quarantined {
         tracing::info!(%removed, new = %identity.id, "the previous identity was removed from its group: quarantined its data and starting as a new member");
     }
     // Without a valid identity the directory may not be this member's, so leave it untouched.

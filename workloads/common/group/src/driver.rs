@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_group_core::{
-    Ailment, Effect, GroupId, Groups, Input, PeerBody, PeerMessage, Refused, Reply, Request, Task,
-    TaskResult,
+    Degradation, Effect, GroupId, Groups, Input, PeerBody, PeerMessage, Refused, Reply, Request,
+    Task, TaskResult,
 };
 use quorate_raft::{Contact, MemberId, Now, Ticket, WriteId};
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
-use crate::ailments::{label, words};
 use crate::budget::Budget;
+use crate::degradation::{describe, label};
 use crate::events::{Admission, Event};
 use crate::fatal::Fatal;
 use crate::handle::{Call, PROPOSAL, Pending};
@@ -24,7 +24,7 @@ use crate::latency::Latencies;
 use crate::metrics::Metrics;
 use crate::spans::{Spans, outcome};
 use crate::status::Publisher;
-use crate::transport::door::Delivery;
+use crate::transport::listener::Delivery;
 use crate::transport::outbox::Outgoing;
 use crate::transport::peers::Peers;
 use crate::writer::{Job, Writer};
@@ -61,13 +61,13 @@ pub(crate) struct Driver {
     pub(crate) peers: Peers,
     pub(crate) publisher: Publisher,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) desk: Desk,
+    pub(crate) state: DriverState,
     pub(crate) timer: Pin<Box<Sleep>>,
 }
 
 /// The driver's bookkeeping.
 #[derive(Default)]
-pub(crate) struct Desk {
+pub(crate) struct DriverState {
     pending: HashMap<Ticket, Pending>,
     next_ticket: Ticket,
     /// Messages held until a WAL write is durable, by write id.
@@ -77,11 +77,11 @@ pub(crate) struct Desk {
     tasks: usize,
     spans: Spans,
     latencies: Latencies,
-    leaving: Option<Leaving>,
+    shutdown: Option<Shutdown>,
 }
 
 /// A graceful shutdown in progress.
-struct Leaving {
+struct Shutdown {
     until: Now,
     transfers: BTreeSet<Ticket>,
 }
@@ -94,13 +94,13 @@ impl Driver {
         loop {
             self.gather(&mut round).await;
             let now = self.origin.elapsed();
-            self.think(&mut round, now, &mut effects)?;
-            let changed = self.carry_out(&mut effects)?;
+            self.step_round(&mut round, now, &mut effects)?;
+            let changed = self.handle_effects(&mut effects)?;
             self.metrics.rounds.inc();
             if self.publisher.publish(&self.groups, now, changed) {
-                self.tidy();
+                self.housekeeping();
             }
-            if self.has_left(now) {
+            if self.is_shutdown_complete(now) {
                 self.inbox.calls.close();
                 while let Ok(call) = self.inbox.calls.try_recv() {
                     refuse(call);
@@ -112,7 +112,7 @@ impl Driver {
 
     /// Waits for an input or a deadline, then drains the queues, so that one flush and one fsync serve the whole batch.
     async fn gather(&mut self, round: &mut Round) {
-        let leave = self.desk.leaving.as_ref().map(|leaving| leaving.until);
+        let leave = self.state.shutdown.as_ref().map(|shutdown| shutdown.until);
         let deadline = [self.groups.deadline(), self.publisher.deadline(), leave]
             .into_iter()
             .flatten()
@@ -140,20 +140,20 @@ impl Driver {
         fill(&mut round.calls, MAX_ROUND, || inbox.calls.try_recv().ok());
     }
 
-    fn think(
+    fn step_round(
         &mut self,
         round: &mut Round,
         now: Now,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Fatal> {
         for event in round.events.drain(..) {
-            self.take_event(event, now, effects)?;
+            self.handle_event(event, now, effects)?;
         }
         for delivery in round.deliveries.drain(..) {
-            self.take_delivery(delivery, now, effects);
+            self.handle_delivery(delivery, now, effects);
         }
         for call in round.calls.drain(..) {
-            self.take_call(call, now, effects);
+            self.handle_call(call, now, effects);
         }
         if self
             .groups
@@ -166,7 +166,7 @@ impl Driver {
         Ok(())
     }
 
-    fn take_event(
+    fn handle_event(
         &mut self,
         event: Event,
         now: Now,
@@ -174,37 +174,41 @@ impl Driver {
     ) -> Result<(), Fatal> {
         match event {
             Event::Input(input) => {
-                self.note(&input);
+                self.observe_input(&input);
                 self.groups.step(input, now, effects);
             }
-            Event::Hello { from, name, answer } => {
-                self.peers.nudge(from);
+            Event::Hello {
+                from,
+                name,
+                response: answer,
+            } => {
+                self.peers.reconnect_now(from);
                 let known = self.groups.contact(from).map(|contact| &contact.name);
                 let _ = answer.send(if self.groups.is_removed(from) {
                     Admission::Removed(self.groups.ids().collect())
                 } else if let Some(known) = known.filter(|known| **known != name) {
-                    Admission::Known(known.clone())
+                    Admission::NameMismatch(known.clone())
                 } else {
                     Admission::Welcome
                 });
             }
-            Event::Leave(patience) => self.leave(patience, now, effects),
+            Event::Shutdown(timeout) => self.begin_shutdown(timeout, now, effects),
             Event::Fatal(fatal) => return Err(fatal),
         }
         Ok(())
     }
 
     /// Updates the driver's bookkeeping, and sends the messages that waited for a now durable write.
-    fn note(&mut self, input: &Input) {
+    fn observe_input(&mut self, input: &Input) {
         match input {
             Input::Written(durable) => {
                 let last = durable
                     .writes
                     .last()
-                    .map_or(self.desk.durable, |(id, _)| *id);
-                self.desk.durable = self.desk.durable.max(last);
-                let later = self.desk.held.split_off(&(self.desk.durable + 1));
-                for (to, contact, message) in std::mem::replace(&mut self.desk.held, later)
+                    .map_or(self.state.durable, |(id, _)| *id);
+                self.state.durable = self.state.durable.max(last);
+                let later = self.state.held.split_off(&(self.state.durable + 1));
+                for (to, contact, message) in std::mem::replace(&mut self.state.held, later)
                     .into_values()
                     .flatten()
                 {
@@ -212,22 +216,22 @@ impl Driver {
                 }
             }
             Input::Done { group, result } => {
-                self.desk.tasks = self.desk.tasks.saturating_sub(1);
+                self.state.tasks = self.state.tasks.saturating_sub(1);
                 if let TaskResult::Applied { index, .. } = result {
-                    self.desk.latencies.applied(
+                    self.state.latencies.applied(
                         *group,
                         *index,
                         Instant::now(),
                         &self.metrics.apply_seconds,
                     );
-                    self.publisher.moved();
+                    self.publisher.mark_dirty();
                 }
             }
             _ => {}
         }
     }
 
-    fn take_delivery(&mut self, delivery: Delivery, now: Now, effects: &mut Vec<Effect>) {
+    fn handle_delivery(&mut self, delivery: Delivery, now: Now, effects: &mut Vec<Effect>) {
         let Delivery {
             from,
             contact,
@@ -235,7 +239,7 @@ impl Driver {
         } = delivery;
         for (message, trace) in messages {
             if let Some(trace) = trace {
-                self.desk.spans.came(from, &message, trace);
+                self.state.spans.on_receive(from, &message, trace);
             }
             self.groups.step(
                 Input::Peer {
@@ -249,12 +253,12 @@ impl Driver {
         }
     }
 
-    fn take_call(&mut self, call: Call, now: Now, effects: &mut Vec<Effect>) {
-        if self.desk.leaving.is_some() {
+    fn handle_call(&mut self, call: Call, now: Now, effects: &mut Vec<Effect>) {
+        if self.state.shutdown.is_some() {
             return refuse(call);
         }
-        let ticket = self.desk.ticket();
-        self.desk.pending.insert(ticket, call.pending);
+        let ticket = self.state.ticket();
+        self.state.pending.insert(ticket, call.pending);
         let input = Input::Request {
             ticket,
             group: call.group,
@@ -264,12 +268,12 @@ impl Driver {
         if let Some(trace) = call.trace
             && let Some((to, id)) = self.groups.forwarded(call.group, ticket)
         {
-            self.desk.spans.forwarded(to, id, trace);
+            self.state.spans.forwarded(to, id, trace);
         }
     }
 
     /// Transfers leadership of every group that this member leads, and refuses new requests.
-    fn leave(&mut self, patience: Duration, now: Now, effects: &mut Vec<Effect>) {
+    fn begin_shutdown(&mut self, timeout: Duration, now: Now, effects: &mut Vec<Effect>) {
         let led: Vec<_> = self
             .groups
             .ids()
@@ -281,16 +285,16 @@ impl Driver {
             .collect();
         tracing::info!(
             groups_led = led.len(),
-            patience_ms = patience.as_millis() as u64,
+            patience_ms = timeout.as_millis() as u64,
             "shutting down: leadership is handed over"
         );
-        let mut leaving = Leaving {
-            until: now + patience,
+        let mut shutdown = Shutdown {
+            until: now + timeout,
             transfers: BTreeSet::new(),
         };
         for group in led {
-            let ticket = self.desk.ticket();
-            leaving.transfers.insert(ticket);
+            let ticket = self.state.ticket();
+            shutdown.transfers.insert(ticket);
             let request = Request::Transfer { to: None };
             self.groups.step(
                 Input::Request {
@@ -302,17 +306,18 @@ impl Driver {
                 effects,
             );
         }
-        self.desk.leaving = Some(leaving);
+        self.state.shutdown = Some(shutdown);
     }
 
-    fn has_left(&self, now: Now) -> bool {
-        self.desk.leaving.as_ref().is_some_and(|leaving| {
-            now >= leaving.until || (leaving.transfers.is_empty() && self.desk.pending.is_empty())
+    fn is_shutdown_complete(&self, now: Now) -> bool {
+        self.state.shutdown.as_ref().is_some_and(|shutdown| {
+            now >= shutdown.until
+                || (shutdown.transfers.is_empty() && self.state.pending.is_empty())
         })
     }
 
     /// Executes the effects in order. Returns true if the status changed.
-    fn carry_out(&mut self, effects: &mut Vec<Effect>) -> Result<bool, Fatal> {
+    fn handle_effects(&mut self, effects: &mut Vec<Effect>) -> Result<bool, Fatal> {
         let mut changed = false;
         for effect in effects.drain(..) {
             match effect {
@@ -322,9 +327,9 @@ impl Driver {
                     contact,
                     message,
                     after,
-                } => match after.filter(|id| *id > self.desk.durable) {
+                } => match after.filter(|id| *id > self.state.durable) {
                     Some(id) => self
-                        .desk
+                        .state
                         .held
                         .entry(id)
                         .or_default()
@@ -332,9 +337,13 @@ impl Driver {
                     None => self.send(to, contact, message),
                 },
                 Effect::Task { group, task } => self.start(group, task)?,
-                Effect::Reply { ticket, reply } => self.answer(ticket, reply),
+                Effect::Reply { ticket, reply } => self.reply(ticket, reply),
                 Effect::DropSegments { below } => self.write(Job::DropBelow(below))?,
-                Effect::HandsOver { group, to, ailment } => self.hands_over(group, to, ailment),
+                Effect::TransferStarted {
+                    group,
+                    to,
+                    degradation,
+                } => self.report_transfer(group, to, degradation),
                 Effect::Changed => changed = true,
             }
         }
@@ -342,10 +351,10 @@ impl Driver {
     }
 
     fn log(&mut self, id: WriteId, records: Vec<quorate_group_core::Record>) -> Result<(), Fatal> {
-        self.desk.latencies.logged(&records, Instant::now());
-        self.desk.logged = id;
+        self.state.latencies.logged(&records, Instant::now());
+        self.state.logged = id;
         self.metrics.log_rounds.inc();
-        self.publisher.moved();
+        self.publisher.mark_dirty();
         self.write(Job::Append(id, records))
     }
 
@@ -368,37 +377,37 @@ impl Driver {
         {
             self.metrics.snapshots_sent.inc();
         }
-        let trace = self.desk.spans.sends(to, &message);
+        let trace = self.state.spans.on_send(to, &message);
         self.peers.send(to, contact, Outgoing { message, trace });
     }
 
     fn start(&mut self, group: GroupId, task: Task) -> Result<(), Fatal> {
         if let Task::Apply(entries) = &task {
-            self.desk.latencies.committed(
+            self.state.latencies.committed(
                 group,
                 entries,
                 Instant::now(),
                 &self.metrics.commit_seconds,
             );
         }
-        self.desk.tasks += 1;
+        self.state.tasks += 1;
         self.lanes.run(group, task)
     }
 
-    fn hands_over(&self, group: GroupId, to: MemberId, ailment: Ailment) {
+    fn report_transfer(&self, group: GroupId, to: MemberId, degradation: Degradation) {
         let name = self.groups.contact(to).map_or("?", |contact| &contact.name);
-        let why = words(ailment);
+        let why = describe(degradation);
         tracing::warn!(group, %to, name, why, "leadership is handed over to a healthier member");
         self.metrics
-            .handovers
-            .with_label_values(&[label(ailment)])
+            .auto_transfers
+            .with_label_values(&[label(degradation)])
             .inc();
     }
 
-    fn answer(&mut self, ticket: Ticket, reply: Reply) {
-        let Some(pending) = self.desk.pending.remove(&ticket) else {
-            if let Some(leaving) = &mut self.desk.leaving {
-                leaving.transfers.remove(&ticket);
+    fn reply(&mut self, ticket: Ticket, reply: Reply) {
+        let Some(pending) = self.state.pending.remove(&ticket) else {
+            if let Some(shutdown) = &mut self.state.shutdown {
+                shutdown.transfers.remove(&ticket);
             }
             return;
         };
@@ -409,13 +418,13 @@ impl Driver {
         if pending.kind == PROPOSAL {
             self.metrics
                 .request_seconds
-                .observe(pending.begun.elapsed().as_secs_f64());
+                .observe(pending.started.elapsed().as_secs_f64());
         }
-        let _ = pending.answer.send(reply);
+        let _ = pending.reply.send(reply);
     }
 
     /// Closes unused peer connections and updates the queue depth metrics.
-    fn tidy(&mut self) {
+    fn housekeeping(&mut self) {
         let status = self.publisher.latest();
         self.peers.retain(|id| status.contacts.contains_key(&id));
         let depth = |queue: &str, value: usize| {
@@ -428,15 +437,15 @@ impl Driver {
         depth("request_bytes", self.budget.bytes());
         depth("events", self.inbox.events.len());
         depth("deliveries", self.inbox.deliveries.len());
-        depth("tasks", self.desk.tasks);
+        depth("tasks", self.state.tasks);
         depth(
             "log",
-            (self.desk.logged - self.desk.durable.min(self.desk.logged)) as usize,
+            (self.state.logged - self.state.durable.min(self.state.logged)) as usize,
         );
     }
 }
 
-impl Desk {
+impl DriverState {
     fn ticket(&mut self) -> Ticket {
         self.next_ticket += 1;
         self.next_ticket
@@ -454,7 +463,7 @@ fn fill<T>(items: &mut Vec<T>, max: usize, mut next: impl FnMut() -> Option<T>) 
 fn refuse(call: Call) {
     let _ = call
         .pending
-        .answer
+        .reply
         .send(Reply::Refused(Refused::OutOfService(
             "this member is stopping".into(),
         )));

@@ -19,10 +19,10 @@ pub(crate) enum Event {
     Hello {
         from: MemberId,
         name: String,
-        answer: oneshot::Sender<Admission>,
+        response: oneshot::Sender<Admission>,
     },
     /// Transfer leadership and stop within the given timeout.
-    Leave(Duration),
+    Shutdown(Duration),
     /// Stop at once.
     Fatal(Fatal),
 }
@@ -33,7 +33,7 @@ pub(crate) enum Admission {
     Welcome,
     Removed(Vec<GroupId>),
     /// The group knows the sender by another name.
-    Known(String),
+    NameMismatch(String),
 }
 
 /// Sends events to the driver. Events are dropped once it has stopped.

@@ -19,7 +19,7 @@ pub enum Fatal {
     #[error(
         "the group was raised to feature level {0}, which this build does not know: start a later version"
     )]
-    Older(u32),
+    UnknownLevel(u32),
     /// This build does not understand a committed entry or the stored state. The text names the cause and the next step.
     #[error("{0}")]
     Unsupported(String),

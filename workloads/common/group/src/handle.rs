@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
-use crate::budget::{Budget, Share};
+use crate::budget::{Budget, Permit};
 use crate::events::{Event, Events};
 use crate::fatal::Fatal;
 use crate::spans::outcome;
@@ -30,10 +30,10 @@ pub(crate) struct Call {
 /// The state kept until a request is answered.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    pub(crate) answer: oneshot::Sender<Reply>,
-    pub(crate) begun: Instant,
+    pub(crate) reply: oneshot::Sender<Reply>,
+    pub(crate) started: Instant,
     pub(crate) kind: &'static str,
-    pub(crate) _share: Share,
+    pub(crate) _permit: Permit,
 }
 
 /// Access to the groups of this process; clones share it.
@@ -62,18 +62,18 @@ impl Handle {
             );
             return Reply::Refused(Refused::OutOfService(why));
         }
-        let share = match self.budget.take(bytes) {
-            Ok(share) => share,
+        let permit = match self.budget.take(bytes) {
+            Ok(permit) => permit,
             Err(full) => return Reply::Refused(Refused::Busy(full)),
         };
         let span = tracing::debug_span!("request", group, trace = tracing::field::Empty);
         let trace = join_trace(&span);
         let (answer, answered) = oneshot::channel();
         let pending = Pending {
-            answer,
-            begun: Instant::now(),
+            reply: answer,
+            started: Instant::now(),
             kind: kind(&request),
-            _share: share,
+            _permit: permit,
         };
         if self
             .calls
@@ -126,8 +126,8 @@ impl Handle {
 
     /// Transfers leadership of every group and waits for pending requests, both within `timeout`, then stops. Returns
     /// when everything is durable and stopped.
-    pub async fn shutdown(&self, patience: Duration) {
-        self.events.send(Event::Leave(patience));
+    pub async fn shutdown(&self, timeout: Duration) {
+        self.events.send(Event::Shutdown(timeout));
         self.stopped.cancelled().await;
     }
 }
@@ -151,7 +151,7 @@ fn join_trace(span: &Span) -> Option<TraceContext> {
 
 fn size(request: &Request) -> usize {
     match request {
-        Request::Write(write) | Request::NewWrite { write, .. } => write.command.len(),
+        Request::Write(write) | Request::VersionedWrite { write, .. } => write.command.len(),
         _ => 0,
     }
 }
@@ -163,15 +163,15 @@ pub(crate) const PROPOSAL: &str = "proposal";
 fn kind(request: &Request) -> &'static str {
     match request {
         Request::Write(_)
-        | Request::NewWrite { .. }
+        | Request::VersionedWrite { .. }
         | Request::OpenSession { .. }
         | Request::CloseSession { .. } => PROPOSAL,
         Request::Read | Request::StaleRead => "read",
         Request::Bootstrap { .. }
         | Request::Change { .. }
         | Request::Transfer { .. }
-        | Request::Raise { .. }
+        | Request::RaiseLevel { .. }
         | Request::Snapshot
-        | Request::SetAside { .. } => "admin",
+        | Request::Quarantine { .. } => "admin",
     }
 }

@@ -20,7 +20,7 @@ const FILE_TASKS: usize = 4;
 
 /// Runs tasks and reports their results to the driver.
 #[derive(Clone)]
-pub(crate) struct Workbench {
+pub(crate) struct Worker {
     pub(crate) disk: Disk,
     pub(crate) store: Arc<dyn StateStore>,
     pub(crate) machine: Arc<dyn StateMachine>,
@@ -30,10 +30,10 @@ pub(crate) struct Workbench {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-impl Workbench {
+impl Worker {
     fn work(&self, group: GroupId, task: Task) {
         let kind = task.kind();
-        let begun = Instant::now();
+        let started = Instant::now();
         let context = Context {
             disk: &self.disk,
             store: &*self.store,
@@ -42,7 +42,7 @@ impl Workbench {
             group,
         };
         let result = run(task, &context);
-        let seconds = begun.elapsed().as_secs_f64();
+        let seconds = started.elapsed().as_secs_f64();
         match &result {
             TaskResult::Fatal(why) => {
                 tracing::error!(group, ?kind, why, "the state store is corrupt")
@@ -58,12 +58,12 @@ impl Workbench {
             TaskResult::Applied { level, .. } | TaskResult::Installed { level, .. }
                 if *level > self.feature_level =>
             {
-                return self.events.send(Event::Fatal(Fatal::Older(*level)));
+                return self.events.send(Event::Fatal(Fatal::UnknownLevel(*level)));
             }
             TaskResult::Failed { why, .. } => {
                 tracing::warn!(group, ?kind, why, "a task failed; it is tried again later")
             }
-            TaskResult::NotSetAside(why) => {
+            TaskResult::QuarantineFailed(why) => {
                 tracing::warn!(why, "the damaged data cannot be quarantined")
             }
             TaskResult::BadSnapshot { why, .. } => {
@@ -99,11 +99,11 @@ pub(crate) struct Lanes {
     state: Sender<(GroupId, Task)>,
     thread: JoinHandle<()>,
     files: Arc<Semaphore>,
-    bench: Arc<Workbench>,
+    worker: Arc<Worker>,
 }
 
 impl Lanes {
-    pub(crate) fn start(bench: Workbench) -> std::io::Result<Self> {
+    pub(crate) fn start(bench: Worker) -> std::io::Result<Self> {
         let (state, tasks) = channel();
         let bench = Arc::new(bench);
         let worker = Arc::clone(&bench);
@@ -114,7 +114,7 @@ impl Lanes {
             state,
             thread,
             files: Arc::new(Semaphore::new(FILE_TASKS)),
-            bench,
+            worker: bench,
         })
     }
 
@@ -126,9 +126,9 @@ impl Lanes {
                 .send((group, task))
                 .map_err(|_| Fatal::Ended("the state thread")),
             Lane::File => {
-                let (files, bench) = (Arc::clone(&self.files), Arc::clone(&self.bench));
+                let (files, bench) = (Arc::clone(&self.files), Arc::clone(&self.worker));
                 tokio::spawn(async move {
-                    let Ok(_place) = files.acquire().await else {
+                    let Ok(_permit) = files.acquire().await else {
                         return;
                     };
                     let events = bench.events.clone();
@@ -150,8 +150,8 @@ impl Lanes {
     }
 }
 
-fn work_in_order(bench: &Workbench, tasks: &Receiver<(GroupId, Task)>) {
-    let _alarm = Alarm::new("the state thread", &bench.events);
+fn work_in_order(bench: &Worker, tasks: &Receiver<(GroupId, Task)>) {
+    let _panic_guard = PanicGuard::new("the state thread", &bench.events);
     while let Ok((group, task)) = tasks.recv() {
         bench.work(group, task);
     }
@@ -162,12 +162,12 @@ fn work_in_order(bench: &Workbench, tasks: &Receiver<(GroupId, Task)>) {
 }
 
 /// Reports a thread's panic to the driver as a fatal error.
-pub(crate) struct Alarm {
+pub(crate) struct PanicGuard {
     name: &'static str,
     events: Events,
 }
 
-impl Alarm {
+impl PanicGuard {
     pub(crate) fn new(name: &'static str, events: &Events) -> Self {
         Self {
             name,
@@ -176,7 +176,7 @@ impl Alarm {
     }
 }
 
-impl Drop for Alarm {
+impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.events.send(Event::Fatal(Fatal::Ended(self.name)));

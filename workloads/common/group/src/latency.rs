@@ -12,11 +12,11 @@ const MAX_WAITING: usize = 4096;
 
 /// Times one stage. Holds each pending batch's last index and start time, by group.
 #[derive(Debug, Default)]
-pub(crate) struct Leg(BTreeMap<GroupId, VecDeque<(Index, Instant)>>);
+pub(crate) struct StageTimer(BTreeMap<GroupId, VecDeque<(Index, Instant)>>);
 
-impl Leg {
+impl StageTimer {
     /// Starts timing the batch `first..=last`, and drops the batches that it overwrites.
-    fn depart(&mut self, group: GroupId, first: Index, last: Index, at: Instant) {
+    fn start(&mut self, group: GroupId, first: Index, last: Index, at: Instant) {
         let waiting = self.0.entry(group).or_default();
         while waiting.back().is_some_and(|(index, _)| *index >= first) {
             waiting.pop_back();
@@ -27,14 +27,14 @@ impl Leg {
     }
 
     /// Records the latency of all batches up to `index`.
-    fn arrive(&mut self, group: GroupId, index: Index, at: Instant, seconds: &Histogram) {
+    fn finish(&mut self, group: GroupId, index: Index, at: Instant, seconds: &Histogram) {
         let Some(waiting) = self.0.get_mut(&group) else {
             return;
         };
-        while let Some((last, departed)) = waiting.front()
+        while let Some((last, started)) = waiting.front()
             && *last <= index
         {
-            seconds.observe(at.duration_since(*departed).as_secs_f64());
+            seconds.observe(at.duration_since(*started).as_secs_f64());
             waiting.pop_front();
         }
     }
@@ -43,8 +43,8 @@ impl Leg {
 /// The commit and apply stages.
 #[derive(Debug, Default)]
 pub(crate) struct Latencies {
-    to_commit: Leg,
-    to_apply: Leg,
+    to_commit: StageTimer,
+    to_apply: StageTimer,
 }
 
 impl Latencies {
@@ -54,7 +54,7 @@ impl Latencies {
             if let Record::Entries { group, entries } = record
                 && let (Some(first), Some(last)) = (entries.first(), entries.last())
             {
-                self.to_commit.depart(*group, first.index, last.index, at);
+                self.to_commit.start(*group, first.index, last.index, at);
             }
         }
     }
@@ -68,8 +68,8 @@ impl Latencies {
         seconds: &Histogram,
     ) {
         if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
-            self.to_commit.arrive(group, last.index, at, seconds);
-            self.to_apply.depart(group, first.index, last.index, at);
+            self.to_commit.finish(group, last.index, at, seconds);
+            self.to_apply.start(group, first.index, last.index, at);
         }
     }
 
@@ -81,7 +81,7 @@ impl Latencies {
         at: Instant,
         seconds: &Histogram,
     ) {
-        self.to_apply.arrive(group, index, at, seconds);
+        self.to_apply.finish(group, index, at, seconds);
     }
 }
 
@@ -96,15 +96,15 @@ mod tests {
     #[test]
     fn each_batch_is_measured_once_and_replaced_entries_never() {
         let seconds = Histogram::with_opts(HistogramOpts::new("x", "x")).unwrap();
-        let (mut leg, start) = (Leg::default(), Instant::now());
-        leg.depart(1, 1, 4, start);
-        leg.depart(1, 5, 9, start);
-        leg.depart(1, 5, 6, start + Duration::from_secs(1));
-        leg.arrive(2, 9, start, &seconds);
+        let (mut stage, start) = (StageTimer::default(), Instant::now());
+        stage.start(1, 1, 4, start);
+        stage.start(1, 5, 9, start);
+        stage.start(1, 5, 6, start + Duration::from_secs(1));
+        stage.finish(2, 9, start, &seconds);
         assert_eq!(seconds.get_sample_count(), 0);
-        leg.arrive(1, 5, start + Duration::from_secs(1), &seconds);
+        stage.finish(1, 5, start + Duration::from_secs(1), &seconds);
         assert_eq!(seconds.get_sample_count(), 1);
-        leg.arrive(1, 6, start + Duration::from_secs(3), &seconds);
+        stage.finish(1, 6, start + Duration::from_secs(3), &seconds);
         assert_eq!(
             (seconds.get_sample_count(), seconds.get_sample_sum()),
             (2, 3.0)

@@ -13,16 +13,16 @@
 
 mod access;
 pub mod admin;
-mod ailments;
 mod budget;
 pub mod data;
+mod degradation;
 mod driver;
 mod events;
 mod fatal;
 mod handle;
 mod lanes;
 mod latency;
-pub mod life;
+pub mod lifecycle;
 mod metrics;
 mod options;
 pub mod problems;

@@ -25,8 +25,8 @@ pub(crate) struct Metrics {
     pub(crate) groups_led: IntGauge,
     pub(crate) lag: IntGaugeVec,
     pub(crate) leader_changes: IntCounter,
-    pub(crate) ailing: IntGaugeVec,
-    pub(crate) handovers: IntCounterVec,
+    pub(crate) degraded: IntGaugeVec,
+    pub(crate) auto_transfers: IntCounterVec,
     pub(crate) queue: IntGaugeVec,
     pub(crate) incoming: IntGauge,
     pub(crate) connections: IntCounter,
@@ -90,12 +90,12 @@ impl Metrics {
                 "peer",
             )?,
             leader_changes: add.counter("leader_changes_total", "Leader changes seen by this member")?,
-            ailing: add.gauges(
+            degraded: add.gauges(
                 "ailing",
                 "1 if the member's disk is slow, full or stalled (label value still)",
                 "ailment",
             )?,
-            handovers: add.counters(
+            auto_transfers: add.counters(
                 "handovers_total",
                 "Leadership transfers started because this member was degraded, by cause",
                 &["ailment"],

@@ -52,12 +52,12 @@ impl Options {
             from: self.bind_address,
             resolver: Arc::clone(&self.resolver),
             tls: self.tls.clone(),
-            patience: self.silence(),
+            timeout: self.peer_timeout(),
         }
     }
 
     /// A peer that is silent for this long is considered unreachable.
-    pub(crate) fn silence(&self) -> Duration {
+    pub(crate) fn peer_timeout(&self) -> Duration {
         self.core.election_timeout
     }
 }

@@ -4,34 +4,39 @@ use std::time::Duration;
 
 use http::StatusCode;
 use quorate_group_core::Refused;
-use quorate_node::http::problem::{Refusal, busy};
+use quorate_node::http::problem::{ApiError, busy};
 use quorate_raft as raft;
 
 /// Roughly the duration of an election.
-const AFTER_ELECTION: Duration = Duration::from_secs(1);
+const RETRY_AFTER_ELECTION: Duration = Duration::from_secs(1);
 /// For conditions that need intervention, such as a full disk.
-const AFTER_CLEANING: Duration = Duration::from_secs(30);
+const RETRY_AFTER_REPAIR: Duration = Duration::from_secs(30);
 
 /// 503: the read timed out. A read has no effect, so there is no unknown outcome.
-pub fn read_timed_out(leader: Option<String>) -> Refusal {
+pub fn read_timed_out(leader: Option<String>) -> ApiError {
     let detail = "No leader confirmed in time that it still leads. Try again, or read with consistency=stale.";
-    unavailable("read-timed-out", "Read timed out", detail, AFTER_ELECTION).leader(leader)
+    unavailable(
+        "read-timed-out",
+        "Read timed out",
+        detail,
+        RETRY_AFTER_ELECTION,
+    )
+    .leader(leader)
 }
 
 /// 503: a snapshot is being installed.
-pub fn installing() -> Refusal {
-    let detail =
-        "This member is installing a snapshot. Use another member, or try again.";
+pub fn installing() -> ApiError {
+    let detail = "This member is installing a snapshot. Use another member, or try again.";
     unavailable(
         "installing-snapshot",
         "Installing a snapshot",
         detail,
-        AFTER_ELECTION,
+        RETRY_AFTER_ELECTION,
     )
 }
 
 /// 503: no leader is available.
-pub fn no_leader(leader: Option<String>) -> Refusal {
+pub fn no_leader(leader: Option<String>) -> ApiError {
     let detail = match &leader {
         None => "No leader can take the request now. Nothing was done; try again.".to_owned(),
         Some(leader) => format!(
@@ -39,32 +44,32 @@ pub fn no_leader(leader: Option<String>) -> Refusal {
              the last known leader."
         ),
     };
-    unavailable("no-leader", "No leader", detail, AFTER_ELECTION).leader(leader)
+    unavailable("no-leader", "No leader", detail, RETRY_AFTER_ELECTION).leader(leader)
 }
 
-fn unavailable(kind: &str, title: &str, detail: impl Into<String>, after: Duration) -> Refusal {
-    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, kind, title, detail).retry_after(after)
+fn unavailable(kind: &str, title: &str, detail: impl Into<String>, after: Duration) -> ApiError {
+    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, kind, title, detail).retry_after(after)
 }
 
-fn conflict(kind: &str, title: &str, detail: impl Into<String>) -> Refusal {
-    Refusal::new(StatusCode::CONFLICT, kind, title, detail)
+fn conflict(kind: &str, title: &str, detail: impl Into<String>) -> ApiError {
+    ApiError::new(StatusCode::CONFLICT, kind, title, detail)
 }
 
 /// The problem for a refused request, which had no effect and will have none. `leader` is a hint for the client.
-pub fn refused(refused: Refused, leader: Option<String>) -> Refusal {
+pub fn refused(refused: Refused, leader: Option<String>) -> ApiError {
     match refused {
         Refused::NoLeader { .. } => no_leader(leader),
         Refused::Busy(what) => busy(&what),
         Refused::ReadOnly => {
             let detail = "Free space on the disk is below free-space-reserve-bytes, so nothing is written; reads go on. \
                           Nothing was done. Enlarge the volume or free space on it.";
-            unavailable("disk-full", "Disk full", detail, AFTER_CLEANING).leader(leader)
+            unavailable("disk-full", "Disk full", detail, RETRY_AFTER_REPAIR).leader(leader)
         }
         Refused::NoGroup(group) => {
             let detail = format!(
                 "This member does not belong to group {group} yet. Use another member, or wait until it was added."
             );
-            unavailable("no-group", "No group", detail, AFTER_ELECTION)
+            unavailable("no-group", "No group", detail, RETRY_AFTER_ELECTION)
         }
         Refused::Removed(_) => {
             let detail = format!(
@@ -79,15 +84,15 @@ pub fn refused(refused: Refused, leader: Option<String>) -> Refusal {
             conflict("feature-level", "Feature level too low", detail)
         }
         Refused::Bootstrap(why) => conflict("bootstrap-refused", "Bootstrap refused", why),
-        Refused::SetAside(why) => conflict("not-set-aside", "Quarantine refused", why),
+        Refused::Quarantine(why) => conflict("not-set-aside", "Quarantine refused", why),
         Refused::OutOfService(why) => {
-            unavailable("out-of-service", "Out of service", why, AFTER_CLEANING).leader(leader)
+            unavailable("out-of-service", "Out of service", why, RETRY_AFTER_REPAIR).leader(leader)
         }
         Refused::Raft(refusal) => raft_refused(refusal, leader),
     }
 }
 
-fn raft_refused(refusal: raft::Refusal, leader: Option<String>) -> Refusal {
+fn raft_refused(refusal: raft::Refusal, leader: Option<String>) -> ApiError {
     let detail = format!("{refusal}. Nothing was done.");
     match refusal {
         raft::Refusal::NotLeader(_) | raft::Refusal::Transferring | raft::Refusal::NotReady => {
@@ -109,7 +114,7 @@ fn raft_refused(refusal: raft::Refusal, leader: Option<String>) -> Refusal {
         raft::Refusal::NoSuccessor => conflict("no-successor", "No successor", detail),
         raft::Refusal::AlreadyMember(_) => conflict("already-member", "Already a member", detail),
         raft::Refusal::AlreadyVoter(_) => conflict("already-voter", "Already a voter", detail),
-        raft::Refusal::NoSuchMember(_) => Refusal::new(
+        raft::Refusal::NoSuchMember(_) => ApiError::new(
             StatusCode::NOT_FOUND,
             "no-such-member",
             "No such member",

@@ -10,7 +10,7 @@ use quorate_store::Disk;
 use crate::events::{Event, Events};
 use crate::metrics::Metrics;
 
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until it is aborted.
 pub(crate) async fn watch(disk: Disk, reserve: u64, events: Events, metrics: Arc<Metrics>) {
@@ -27,7 +27,7 @@ pub(crate) async fn watch(disk: Disk, reserve: u64, events: Events, metrics: Arc
                 let now = is_below(below, free, reserve);
                 if now != below {
                     below = now;
-                    tell(below, free, reserve);
+                    log_change(below, free, reserve);
                     events.send(Event::Input(Input::ReadOnly(below)));
                 }
             }
@@ -37,7 +37,7 @@ pub(crate) async fn watch(disk: Disk, reserve: u64, events: Events, metrics: Arc
             }
             _ => {}
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -50,7 +50,7 @@ fn is_below(was: bool, free: u64, reserve: u64) -> bool {
     }
 }
 
-fn tell(below: bool, free: u64, reserve: u64) {
+fn log_change(below: bool, free: u64, reserve: u64) {
     if below {
         tracing::warn!(
             free,
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_border_does_not_flutter() {
+    fn threshold_has_hysteresis() {
         assert!(!is_below(false, 800, 800));
         assert!(is_below(false, 799, 800));
         assert!(is_below(true, 899, 800));

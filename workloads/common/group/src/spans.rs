@@ -13,22 +13,22 @@ const MAX_SPANS: usize = 10_000;
 /// Spans of forwarded commands, by peer and request id.
 #[derive(Debug, Default)]
 pub(crate) struct Spans {
-    leaving: BTreeMap<(MemberId, u64), TraceContext>,
+    outgoing: BTreeMap<(MemberId, u64), TraceContext>,
     committing: BTreeMap<(MemberId, u64), Span>,
 }
 
 impl Spans {
     /// Remembers the trace context of a command that is being forwarded.
     pub(crate) fn forwarded(&mut self, to: MemberId, id: u64, trace: TraceContext) {
-        if self.leaving.len() < MAX_SPANS {
-            self.leaving.insert((to, id), trace);
+        if self.outgoing.len() < MAX_SPANS {
+            self.outgoing.insert((to, id), trace);
         }
     }
 
     /// Returns the trace context to attach to an outgoing message. A reply ends its command's span.
-    pub(crate) fn sends(&mut self, to: MemberId, message: &PeerMessage) -> Option<TraceContext> {
+    pub(crate) fn on_send(&mut self, to: MemberId, message: &PeerMessage) -> Option<TraceContext> {
         match &message.body {
-            PeerBody::Forward { id, .. } => self.leaving.remove(&(to, *id)),
+            PeerBody::Forward { id, .. } => self.outgoing.remove(&(to, *id)),
             PeerBody::ForwardReply { id, reply } => {
                 if let Some(span) = self.committing.remove(&(to, *id)) {
                     span.in_scope(|| tracing::debug!(outcome = outcome(reply), "answered"));
@@ -40,7 +40,12 @@ impl Spans {
     }
 
     /// Starts a span for a received forwarded command.
-    pub(crate) fn came(&mut self, from: MemberId, message: &PeerMessage, trace: TraceContext) {
+    pub(crate) fn on_receive(
+        &mut self,
+        from: MemberId,
+        message: &PeerMessage,
+        trace: TraceContext,
+    ) {
         let PeerBody::Forward { id, .. } = message.body else {
             return;
         };

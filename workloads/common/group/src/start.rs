@@ -17,12 +17,12 @@ use crate::driver::{Driver, Inbox};
 use crate::events::Events;
 use crate::fatal::Fatal;
 use crate::handle::{Call, Handle};
-use crate::lanes::{Lanes, Workbench};
+use crate::lanes::{Lanes, Worker};
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::space;
 use crate::status::Publisher;
-use crate::transport::door::Door;
+use crate::transport::listener::PeerListener;
 use crate::transport::peers::Peers;
 use crate::writer::Writer;
 
@@ -116,7 +116,7 @@ pub async fn start(
         Some(log) => Some(Writer::start(log, events.clone(), Arc::clone(&metrics))?),
         None => None,
     };
-    let lanes = Lanes::start(Workbench {
+    let lanes = Lanes::start(Worker {
         disk: Arc::clone(&disks.disk),
         store: Arc::clone(&disks.store),
         machine,
@@ -143,10 +143,10 @@ pub async fn start(
         ),
         publisher,
         metrics: Arc::clone(&metrics),
-        desk: Default::default(),
+        state: Default::default(),
         timer: Box::pin(tokio::time::sleep(std::time::Duration::ZERO)),
     };
-    let door = Door {
+    let peer_listener = PeerListener {
         options: Arc::clone(&options),
         me,
         events: events.clone(),
@@ -157,7 +157,7 @@ pub async fn start(
     let stopped = CancellationToken::new();
     let parts = Parts {
         driver,
-        door: Arc::new(door),
+        peer_listener: Arc::new(peer_listener),
         listener,
         options: Arc::clone(&options),
         disk: disks.disk,
@@ -206,7 +206,7 @@ async fn read(
 
 struct Parts {
     driver: Driver,
-    door: Arc<Door>,
+    peer_listener: Arc<PeerListener>,
     listener: TcpListener,
     options: Arc<Options>,
     disk: Disk,
@@ -223,17 +223,17 @@ async fn supervise(
 ) -> Result<(), Fatal> {
     let Parts {
         mut driver,
-        door,
+        peer_listener,
         listener,
         options,
         disk,
         _calls,
     } = parts;
     let stop = CancellationToken::new();
-    let mut beside = tokio::task::JoinSet::new();
-    beside.spawn(Arc::clone(&door).serve(listener, stop.clone()));
+    let mut background = tokio::task::JoinSet::new();
+    background.spawn(Arc::clone(&peer_listener).serve(listener, stop.clone()));
     if options.free_space_reserve_bytes > 0 {
-        beside.spawn(space::watch(
+        background.spawn(space::watch(
             disk,
             options.free_space_reserve_bytes,
             events,
@@ -245,7 +245,7 @@ async fn supervise(
         tracing::error!(%fatal, "the Raft groups stopped with a fatal error");
     }
     stop.cancel();
-    beside.shutdown().await;
+    background.shutdown().await;
     // Each thread finishes and syncs its queued work, and exits once the driver's sender is dropped.
     let Driver {
         writer,

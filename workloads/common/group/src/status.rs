@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_group_core::{Ailment, GroupId, Groups};
+use quorate_group_core::{Degradation, GroupId, Groups};
 use quorate_raft::{Contact, MemberId, Now};
 use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
 use tokio::sync::watch;
 
-use crate::ailments::{AILMENTS, label, words};
+use crate::degradation::{DEGRADATIONS, describe, label};
 use crate::metrics::Metrics;
 
 /// Publish interval while indexes advance.
@@ -28,9 +28,9 @@ pub struct GroupsStatus {
     /// Why the member is not running, and the next step.
     pub reason: Option<String>,
     /// Whether damaged data can be quarantined to make room for a new identity on the same disk.
-    pub can_set_aside: bool,
+    pub can_quarantine: bool,
     /// The member's degradation, if any.
-    pub ailment: Option<Ailment>,
+    pub degradation: Option<Degradation>,
     /// Whether the disk is stalled while a group advances without it.
     pub left_behind: bool,
     /// Whether every group here is served within the lag bound.
@@ -67,8 +67,8 @@ impl GroupsStatus {
             id: groups.id(),
             state: groups.state(),
             reason: groups.reason(),
-            can_set_aside: groups.can_set_aside(),
-            ailment: groups.ailment(),
+            can_quarantine: groups.can_quarantine(),
+            degradation: groups.degradation(),
             left_behind: groups.is_left_behind(),
             ready: groups.ready(),
             restart_blockers: groups.restart_blockers(),
@@ -92,8 +92,8 @@ pub(crate) struct Publisher {
     sender: watch::Sender<Arc<GroupsStatus>>,
     metrics: Arc<Metrics>,
     latest: Now,
-    moved: bool,
-    leads: bool,
+    dirty: bool,
+    is_leader: bool,
     leaders: BTreeMap<GroupId, String>,
 }
 
@@ -113,16 +113,16 @@ impl Publisher {
             sender,
             metrics,
             latest: Now::ZERO,
-            moved: false,
-            leads: false,
+            dirty: false,
+            is_leader: false,
             leaders: BTreeMap::new(),
         };
         (publisher, receiver)
     }
 
     /// Schedules a publish because indexes advanced.
-    pub(crate) fn moved(&mut self) {
-        self.moved = true;
+    pub(crate) fn mark_dirty(&mut self) {
+        self.dirty = true;
     }
 
     /// What was published last.
@@ -132,7 +132,7 @@ impl Publisher {
 
     /// When [`Publisher::publish`] should be called at the latest.
     pub(crate) fn deadline(&self) -> Option<Now> {
-        let interval = match (self.moved, self.leads) {
+        let interval = match (self.dirty, self.is_leader) {
             (true, _) => INTERVAL,
             (false, true) => REFRESH,
             (false, false) => return None,
@@ -145,29 +145,32 @@ impl Publisher {
         if !changed && self.deadline().is_none_or(|deadline| now < deadline) {
             return false;
         }
-        (self.latest, self.moved) = (now, false);
+        (self.latest, self.dirty) = (now, false);
         let status = GroupsStatus::of(groups);
-        self.leads = status
+        self.is_leader = status
             .groups
             .iter()
             .any(|group| group.role == quorate_wire::Role::Leader);
-        self.tell(&status);
-        self.measure(&status);
+        self.log_changes(&status);
+        self.update_metrics(&status);
         self.sender.send_replace(Arc::new(status));
         true
     }
 
     /// Logs changes of leader, member state and degradation.
-    fn tell(&mut self, status: &GroupsStatus) {
-        let (state, ailment) = {
+    fn log_changes(&mut self, status: &GroupsStatus) {
+        let (state, degradation) = {
             let latest = self.sender.borrow();
-            (latest.state, latest.ailment)
+            (latest.state, latest.degradation)
         };
-        match status.ailment {
-            Some(now) if Some(now) != ailment => {
-                tracing::warn!(why = words(now), "this member is degraded and avoids leadership")
+        match status.degradation {
+            Some(now) if Some(now) != degradation => {
+                tracing::warn!(
+                    why = describe(now),
+                    "this member is degraded and avoids leadership"
+                )
             }
-            None if ailment.is_some() => tracing::info!("this member is no longer degraded"),
+            None if degradation.is_some() => tracing::info!("this member is no longer degraded"),
             _ => {}
         }
         if status.state != state {
@@ -190,16 +193,16 @@ impl Publisher {
         }
     }
 
-    fn measure(&self, status: &GroupsStatus) {
+    fn update_metrics(&self, status: &GroupsStatus) {
         let led = status
             .groups
             .iter()
             .filter(|group| group.role == quorate_wire::Role::Leader);
-        for ailment in AILMENTS {
-            let has_it = i64::from(status.ailment == Some(ailment));
+        for degradation in DEGRADATIONS {
+            let has_it = i64::from(status.degradation == Some(degradation));
             self.metrics
-                .ailing
-                .with_label_values(&[label(ailment)])
+                .degraded
+                .with_label_values(&[label(degradation)])
                 .set(has_it);
         }
         self.metrics.groups.set(status.groups.len() as i64);

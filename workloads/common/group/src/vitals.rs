@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use quorate_group_core::{Ailment, GroupId};
-use quorate_node::about::About;
-use quorate_node::health::Vitals;
+use quorate_group_core::{Degradation, GroupId};
+use quorate_node::health::StatusSource;
+use quorate_node::member_info::MemberInfo;
 use quorate_wire::{MAX_LISTED_GROUPS, MemberProblem, MemberState, MemberStatus, Role};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::ailments::{code, words};
+use crate::degradation::{code, describe};
 use crate::status::GroupsStatus;
 
 /// Status and readiness of a member that serves a single group.
 pub struct GroupVitals {
     /// Static information about the member.
-    pub about: About,
+    pub about: MemberInfo,
     /// The group.
     pub group: GroupId,
     /// The latest status of the groups.
@@ -24,14 +24,14 @@ pub struct GroupVitals {
     pub stop: CancellationToken,
 }
 
-impl Vitals for GroupVitals {
+impl StatusSource for GroupVitals {
     fn status(&self) -> MemberStatus {
         let groups = self.groups.borrow().clone();
         let ready = self.readiness().is_ok();
         let mut status = self.about.status(groups.id.to_string(), ready);
         status.state = groups.state;
         status.reason.clone_from(&groups.reason);
-        status.can_set_aside = groups.can_set_aside;
+        status.can_set_aside = groups.can_quarantine;
         status.problems.splice(..0, problem(&groups));
         status.restart_blockers.clone_from(&groups.restart_blockers);
         if let Some(group) = groups.group(self.group) {
@@ -56,9 +56,9 @@ impl Vitals for GroupVitals {
 
 /// The member's degradation as a status problem. A full or slow member still serves reads, so it stays ready.
 fn problem(groups: &GroupsStatus) -> Option<MemberProblem> {
-    groups.ailment.map(|ailment| MemberProblem {
-        code: code(ailment).into(),
-        message: words(ailment).into(),
+    groups.degradation.map(|degradation| MemberProblem {
+        code: code(degradation).into(),
+        message: describe(degradation).into(),
     })
 }
 
@@ -80,7 +80,7 @@ fn readiness(groups: &GroupsStatus, id: GroupId) -> Result<(), String> {
         }
     }
     if groups.left_behind {
-        return Err(words(Ailment::Still).into());
+        return Err(describe(Degradation::Stalled).into());
     }
     let Some(group) = groups.group(id) else {
         return Err(format!("the member does not belong to group {id} yet"));
@@ -112,8 +112,8 @@ mod tests {
             id: MemberId(1),
             state,
             reason: None,
-            can_set_aside: false,
-            ailment: None,
+            can_quarantine: false,
+            degradation: None,
             left_behind: false,
             ready: true,
             restart_blockers: vec![],
@@ -139,19 +139,19 @@ mod tests {
     }
 
     #[test]
-    fn what_ails_a_member_is_a_problem_and_only_a_disk_that_stands_still_makes_it_unready() {
+    fn degradation_is_reported_and_only_a_stall_fails_readiness() {
         let leader = Some("0000000000000001");
         let mut groups = groups(
             MemberState::Running,
             vec![group(Role::Leader, leader, true)],
         );
         assert_eq!(problem(&groups), None);
-        for (ailment, code) in [
-            (Ailment::Full, DISK_FULL),
-            (Ailment::Slow, DISK_SLOW),
-            (Ailment::Still, DISK_STALLED),
+        for (degradation, code) in [
+            (Degradation::Full, DISK_FULL),
+            (Degradation::Slow, DISK_SLOW),
+            (Degradation::Stalled, DISK_STALLED),
         ] {
-            groups.ailment = Some(ailment);
+            groups.degradation = Some(degradation);
             assert_eq!(problem(&groups).unwrap().code, code);
             assert_eq!(readiness(&groups, 1), Ok(()));
         }
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn ready_is_a_voter_near_a_leader() {
+    fn readiness_requires_a_caught_up_voter_with_a_leader() {
         let running = |group| groups(MemberState::Running, vec![group]);
         let leader = Some("0000000000000001");
         let table = [

@@ -11,7 +11,7 @@ use quorate_store::LogError;
 
 use crate::events::{Event, Events};
 use crate::fatal::Fatal;
-use crate::lanes::Alarm;
+use crate::lanes::PanicGuard;
 use crate::metrics::Metrics;
 
 /// Maximum number of rounds per fsync, so that the first round does not wait indefinitely.
@@ -42,7 +42,7 @@ impl Writer {
         let thread = std::thread::Builder::new()
             .name("log-writer".into())
             .spawn(move || {
-                let _alarm = Alarm::new("the log writer", &events);
+                let _panic_guard = PanicGuard::new("the log writer", &events);
                 if let Err(error) = write(log, &queue, &events, &metrics) {
                     events.send(Event::Fatal(Fatal::Log(error)));
                 }
@@ -85,10 +85,12 @@ fn write(
                 None
             };
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         if let Some(written) = log.sync()? {
             events.send(Event::Input(written));
-            metrics.fsync_seconds.observe(begun.elapsed().as_secs_f64());
+            metrics
+                .fsync_seconds
+                .observe(started.elapsed().as_secs_f64());
             metrics.fsync_rounds.observe(rounds as f64);
         }
         // Delete segments after reporting the sync, because nothing waits for the deletion.

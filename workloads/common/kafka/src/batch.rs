@@ -17,16 +17,16 @@
 
 use bytes::{Buf, BufMut};
 
-use crate::reader::Malformed;
-use crate::records::{Origin, Record, records};
+use crate::reader::DecodeError;
+use crate::records::{DeltaBase, Record, records};
 
 /// The producer id of a non-idempotent producer.
 pub const NO_PRODUCER: i64 = -1;
 
 const MAGIC: i8 = 2;
 /// The bytes that the length field excludes: the base offset and the length itself.
-const UNCOUNTED: usize = 12;
-const CHECKED: usize = 21;
+const LOG_OVERHEAD: usize = 12;
+const CRC_START: usize = 21;
 pub(crate) const COMPRESSION: i16 = 0b111;
 /// The highest codec id: zstd.
 const LAST_CODEC: i16 = 4;
@@ -36,10 +36,10 @@ const CONTROL: i16 = 1 << 5;
 
 /// Why a record batch cannot be parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BadBatch {
+pub enum BatchError {
     /// The input ends before the batch does.
     #[error("the batch is truncated")]
-    Short {
+    Truncated {
         /// The bytes needed, as far as the header shows.
         needs: usize,
     },
@@ -48,7 +48,7 @@ pub enum BadBatch {
     Magic(i8),
     /// A header field is out of range.
     #[error("the batch header is invalid")]
-    Head,
+    InvalidHeader,
     /// The CRC does not match.
     #[error("the batch checksum does not match")]
     Checksum,
@@ -56,7 +56,7 @@ pub enum BadBatch {
 
 /// The header of a record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BatchHead {
+pub struct BatchHeader {
     /// The offset of the first record.
     pub base_offset: i64,
     /// The size of the whole batch in bytes.
@@ -66,23 +66,23 @@ pub struct BatchHead {
     /// Flags: compression, timestamp type, transactional, control.
     pub attributes: i16,
     /// The offset of the last record, from the base.
-    pub last_delta: i32,
+    pub last_offset_delta: i32,
     /// The base of the records' timestamp deltas.
     pub base_timestamp: i64,
     /// The largest record timestamp.
-    pub newest_timestamp: i64,
+    pub max_timestamp: i64,
     /// The producer id, or [`NO_PRODUCER`].
-    pub producer: i64,
+    pub producer_id: i64,
     /// The producer's epoch.
     pub producer_epoch: i16,
     /// The sequence number of the first record.
-    pub first_sequence: i32,
+    pub base_sequence: i32,
     /// How many records there are.
     pub count: i32,
     pub(crate) checksum: u32,
 }
 
-impl BatchHead {
+impl BatchHeader {
     /// The size of the header.
     pub const BYTES: usize = 61;
 
@@ -90,34 +90,34 @@ impl BatchHead {
     ///
     /// # Errors
     /// The header is truncated or invalid.
-    pub fn read(bytes: &[u8]) -> Result<Self, BadBatch> {
+    pub fn read(bytes: &[u8]) -> Result<Self, BatchError> {
         let Some(mut rest) = bytes.get(..Self::BYTES) else {
-            return Err(BadBatch::Short { needs: Self::BYTES });
+            return Err(BatchError::Truncated { needs: Self::BYTES });
         };
         let (base_offset, length, leader_epoch) = (rest.get_i64(), rest.get_i32(), rest.get_i32());
         let magic = rest.get_i8();
         if magic != MAGIC {
-            return Err(BadBatch::Magic(magic));
+            return Err(BatchError::Magic(magic));
         }
-        let head = Self {
+        let header = Self {
             base_offset,
-            length: usize::try_from(length).map_err(|_| BadBatch::Head)? + UNCOUNTED,
+            length: usize::try_from(length).map_err(|_| BatchError::InvalidHeader)? + LOG_OVERHEAD,
             leader_epoch,
             checksum: rest.get_u32(),
             attributes: rest.get_i16(),
-            last_delta: rest.get_i32(),
+            last_offset_delta: rest.get_i32(),
             base_timestamp: rest.get_i64(),
-            newest_timestamp: rest.get_i64(),
-            producer: rest.get_i64(),
+            max_timestamp: rest.get_i64(),
+            producer_id: rest.get_i64(),
             producer_epoch: rest.get_i16(),
-            first_sequence: rest.get_i32(),
+            base_sequence: rest.get_i32(),
             count: rest.get_i32(),
         };
-        let is_one = head.length >= Self::BYTES
-            && head.last_delta >= 0
-            && head.count >= 0
+        let is_one = header.length >= Self::BYTES
+            && header.last_offset_delta >= 0
+            && header.count >= 0
             && (0..i64::MAX - i64::from(i32::MAX)).contains(&base_offset);
-        is_one.then_some(head).ok_or(BadBatch::Head)
+        is_one.then_some(header).ok_or(BatchError::InvalidHeader)
     }
 
     /// This header with an assigned base offset and leader epoch.
@@ -133,13 +133,13 @@ impl BatchHead {
     /// The offset of the last record.
     #[must_use]
     pub fn last_offset(&self) -> i64 {
-        self.base_offset + i64::from(self.last_delta)
+        self.base_offset + i64::from(self.last_offset_delta)
     }
 
     /// The sequence number of the last record. Sequences wrap from `i32::MAX` to 0.
     #[must_use]
     pub fn last_sequence(&self) -> i32 {
-        let last = i64::from(self.first_sequence) + i64::from(self.last_delta);
+        let last = i64::from(self.base_sequence) + i64::from(self.last_offset_delta);
         (last & i64::from(i32::MAX)) as i32
     }
 
@@ -152,11 +152,11 @@ impl BatchHead {
     /// The timestamp of all its records, if the timestamp type is `LogAppendTime`.
     #[must_use]
     pub fn append_time(&self) -> Option<i64> {
-        (self.attributes & APPEND_TIME != 0).then_some(self.newest_timestamp)
+        (self.attributes & APPEND_TIME != 0).then_some(self.max_timestamp)
     }
 
-    pub(crate) fn origin(&self) -> Origin {
-        Origin {
+    pub(crate) fn origin(&self) -> DeltaBase {
+        DeltaBase {
             offset: self.base_offset,
             timestamp: self.base_timestamp,
             append_time: self.append_time(),
@@ -177,11 +177,11 @@ impl BatchHead {
 
     /// The encoded base offset, length and leader epoch: the prefix that a broker rewrites.
     #[must_use]
-    pub fn placed(&self) -> [u8; 16] {
+    pub fn encoded_prefix(&self) -> [u8; 16] {
         let mut bytes = [0; 16];
         let mut rest = &mut bytes[..];
         rest.put_i64(self.base_offset);
-        rest.put_i32((self.length - UNCOUNTED) as i32);
+        rest.put_i32((self.length - LOG_OVERHEAD) as i32);
         rest.put_i32(self.leader_epoch);
         bytes
     }
@@ -191,7 +191,7 @@ impl BatchHead {
 #[derive(Clone, Copy, Debug)]
 pub struct Batch<'a> {
     /// The parsed header.
-    pub head: BatchHead,
+    pub header: BatchHeader,
     /// The whole batch, including the header.
     pub bytes: &'a [u8],
 }
@@ -201,81 +201,81 @@ impl<'a> Batch<'a> {
     ///
     /// # Errors
     /// The batch is truncated or corrupt.
-    pub fn first(bytes: &'a [u8]) -> Result<Self, BadBatch> {
-        let head = BatchHead::read(bytes)?;
-        let needs = head.length;
-        let bytes = bytes.get(..needs).ok_or(BadBatch::Short { needs })?;
-        match crc32c::crc32c(&bytes[CHECKED..]) == head.checksum {
-            true => Ok(Self { head, bytes }),
-            false => Err(BadBatch::Checksum),
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, BatchError> {
+        let header = BatchHeader::read(bytes)?;
+        let needs = header.length;
+        let bytes = bytes.get(..needs).ok_or(BatchError::Truncated { needs })?;
+        match crc32c::crc32c(&bytes[CRC_START..]) == header.checksum {
+            true => Ok(Self { header, bytes }),
+            false => Err(BatchError::Checksum),
         }
     }
 
     /// The records of an uncompressed batch. Yields nothing for a compressed one.
-    pub fn records(&self) -> impl Iterator<Item = Result<Record<'a>, Malformed>> + use<'a> {
-        let readable: &[u8] = match self.head.is_compressed() {
+    pub fn records(&self) -> impl Iterator<Item = Result<Record<'a>, DecodeError>> + use<'a> {
+        let readable: &[u8] = match self.header.is_compressed() {
             true => &[],
-            false => &self.bytes[BatchHead::BYTES..],
+            false => &self.bytes[BatchHeader::BYTES..],
         };
-        records(readable, self.head.origin())
+        records(readable, self.header.origin())
     }
 
     /// Whether it is valid as producer input: the record count matches and the offsets are consecutive. For a compressed batch
     /// only the header and codec id are checked.
     #[must_use]
-    pub fn is_sound(&self) -> bool {
-        let head = &self.head;
-        let mut offsets = head.base_offset..=head.last_offset();
+    pub fn is_well_formed(&self) -> bool {
+        let header = &self.header;
+        let mut offsets = header.base_offset..=header.last_offset();
         let follows = |record: Result<Record<'_>, _>| {
             record.is_ok_and(|record| offsets.next() == Some(record.offset))
         };
-        let has_all = match head.attributes & COMPRESSION {
+        let has_all = match header.attributes & COMPRESSION {
             0 => self.records().all(follows) && offsets.is_empty(),
             codec => codec <= LAST_CODEC,
         };
-        has_all && i64::from(head.count) == i64::from(head.last_delta) + 1
+        has_all && i64::from(header.count) == i64::from(header.last_offset_delta) + 1
     }
 
     /// A copy with this max timestamp.
     #[must_use]
-    pub fn with_newest(&self, newest_timestamp: i64) -> Vec<u8> {
-        self.under(&BatchHead {
-            newest_timestamp,
-            ..self.head
+    pub fn with_max_timestamp(&self, newest_timestamp: i64) -> Vec<u8> {
+        self.with_header(&BatchHeader {
+            max_timestamp: newest_timestamp,
+            ..self.header
         })
     }
 
     /// A copy with timestamp type `LogAppendTime` and this timestamp.
     #[must_use]
-    pub fn appended_at(&self, newest_timestamp: i64) -> Vec<u8> {
-        self.under(&BatchHead {
-            attributes: self.head.attributes | APPEND_TIME,
-            newest_timestamp,
-            ..self.head
+    pub fn with_log_append_time(&self, newest_timestamp: i64) -> Vec<u8> {
+        self.with_header(&BatchHeader {
+            attributes: self.header.attributes | APPEND_TIME,
+            max_timestamp: newest_timestamp,
+            ..self.header
         })
     }
 
-    fn under(&self, head: &BatchHead) -> Vec<u8> {
+    fn with_header(&self, header: &BatchHeader) -> Vec<u8> {
         let mut bytes = self.bytes.to_vec();
-        seal(&mut bytes, head);
+        write_header(&mut bytes, header);
         bytes
     }
 }
 
 /// Writes the header in front of the records and computes the checksum.
-pub(crate) fn seal(bytes: &mut [u8], head: &BatchHead) {
-    let mut rest = &mut bytes[..BatchHead::BYTES];
-    rest.put_slice(&head.placed());
+pub(crate) fn write_header(bytes: &mut [u8], header: &BatchHeader) {
+    let mut rest = &mut bytes[..BatchHeader::BYTES];
+    rest.put_slice(&header.encoded_prefix());
     rest.put_i8(MAGIC);
     rest.put_u32(0);
-    rest.put_i16(head.attributes);
-    rest.put_i32(head.last_delta);
-    rest.put_i64(head.base_timestamp);
-    rest.put_i64(head.newest_timestamp);
-    rest.put_i64(head.producer);
-    rest.put_i16(head.producer_epoch);
-    rest.put_i32(head.first_sequence);
-    rest.put_i32(head.count);
-    let checksum = crc32c::crc32c(&bytes[CHECKED..]);
-    bytes[CHECKED - 4..CHECKED].copy_from_slice(&checksum.to_be_bytes());
+    rest.put_i16(header.attributes);
+    rest.put_i32(header.last_offset_delta);
+    rest.put_i64(header.base_timestamp);
+    rest.put_i64(header.max_timestamp);
+    rest.put_i64(header.producer_id);
+    rest.put_i16(header.producer_epoch);
+    rest.put_i32(header.base_sequence);
+    rest.put_i32(header.count);
+    let checksum = crc32c::crc32c(&bytes[CRC_START..]);
+    bytes[CRC_START - 4..CRC_START].copy_from_slice(&checksum.to_be_bytes());
 }

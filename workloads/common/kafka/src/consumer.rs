@@ -3,19 +3,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::apis::OffsetTopic;
-use crate::reader::{Malformed, Reader};
+use crate::apis::TopicPartitions;
+use crate::reader::{DecodeError, Reader};
 use crate::value::Value;
 use crate::version::Version;
 use crate::writer::Writer;
 use bytes::Bytes;
 
 /// The protocol type of consumer groups.
-pub const CONSUMERS: &str = "consumer";
+pub const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 /// The non-flexible encoding.
 const FORMAT: Version = Version::new(0, 1);
 /// Limit on decoded topics and partitions.
-const MOST_ELEMENTS: usize = 100_000;
+const MAX_ELEMENTS: usize = 100_000;
 
 crate::message! {
     /// A member's subscription.
@@ -27,24 +27,24 @@ crate::message! {
     }
 
     /// A member's assignment.
-    struct Share {
+    struct ConsumerAssignment {
         /// The schema version.
         format: i16,
         /// The partitions.
-        topics: Vec<OffsetTopic>,
+        topics: Vec<TopicPartitions>,
     }
 }
 
 /// The topics of an encoded subscription; empty if it is malformed.
 #[must_use]
-pub fn subscribed(metadata: &Bytes) -> Vec<String> {
+pub fn subscribed_topics(metadata: &Bytes) -> Vec<String> {
     read::<Subscription>(metadata).map_or_else(|_| Vec::new(), |told| told.topics)
 }
 
 /// The partitions of an encoded assignment; empty if it is malformed.
 #[must_use]
-pub fn shared(part: &Bytes) -> BTreeSet<(String, i32)> {
-    let topics = read::<Share>(part).map_or_else(|_| Vec::new(), |told| told.topics);
+pub fn assigned_partitions(part: &Bytes) -> BTreeSet<(String, i32)> {
+    let topics = read::<ConsumerAssignment>(part).map_or_else(|_| Vec::new(), |told| told.topics);
     let partitions = topics.into_iter().flat_map(|topic| {
         let partitions = topic.partitions.into_iter();
         partitions.map(move |index| (topic.name.clone(), index))
@@ -54,14 +54,14 @@ pub fn shared(part: &Bytes) -> BTreeSet<(String, i32)> {
 
 /// Encodes a subscription to these topics.
 #[must_use]
-pub fn subscription(topics: Vec<String>) -> Bytes {
+pub fn encode_subscription(topics: Vec<String>) -> Bytes {
     write(&Subscription { format: 0, topics })
 }
 
 /// Encodes an assignment of these partitions.
 #[must_use]
-pub fn share(topics: Vec<OffsetTopic>) -> Bytes {
-    write(&Share { format: 0, topics })
+pub fn encode_assignment(topics: Vec<TopicPartitions>) -> Bytes {
+    write(&ConsumerAssignment { format: 0, topics })
 }
 
 fn write(value: &impl Value) -> Bytes {
@@ -73,6 +73,6 @@ fn write(value: &impl Value) -> Bytes {
 }
 
 /// Ignores trailing bytes, because newer clients append fields.
-fn read<T: Value>(bytes: &Bytes) -> Result<T, Malformed> {
-    T::read(&mut Reader::new(bytes.clone(), MOST_ELEMENTS), FORMAT)
+fn read<T: Value>(bytes: &Bytes) -> Result<T, DecodeError> {
+    T::read(&mut Reader::new(bytes.clone(), MAX_ELEMENTS), FORMAT)
 }

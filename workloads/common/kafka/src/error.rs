@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::reader::{Malformed, Reader};
+use crate::reader::{DecodeError, Reader};
 use crate::value::Value;
 use crate::version::Version;
 use crate::writer::Writer;
@@ -128,7 +128,7 @@ codes! {
 }
 
 impl Value for ErrorCode {
-    fn read(reader: &mut Reader, version: Version) -> Result<Self, Malformed> {
+    fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
         Ok(Self(i16::read(reader, version)?))
     }
 

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 
-use crate::reader::{Malformed, Reader};
+use crate::reader::{DecodeError, Reader};
 use crate::value::Value;
 use crate::version::Version;
 use crate::writer::Writer;
@@ -18,9 +18,9 @@ pub trait Request: Value {
     /// The first flexible version; see [`Version::new`].
     const FLEXIBLE: i16;
     /// Whether the response header never has tagged fields.
-    const IS_ANSWERED_PLAINLY: bool = false;
+    const HAS_V0_RESPONSE_HEADER: bool = false;
     /// The response type.
-    type Answer: Value;
+    type Response: Value;
 
     /// The encoding of this API at a version number.
     #[must_use]
@@ -31,7 +31,7 @@ pub trait Request: Value {
 
 /// The request header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RequestHead {
+pub struct RequestHeader {
     /// The API key.
     pub api: i16,
     /// The API version.
@@ -42,7 +42,7 @@ pub struct RequestHead {
     pub client: Option<String>,
 }
 
-impl RequestHead {
+impl RequestHeader {
     /// These header fields are non-flexible in every API version.
     const VERSION: Version = Version::new(0, 1);
 
@@ -50,7 +50,7 @@ impl RequestHead {
     ///
     /// # Errors
     /// The bytes are malformed.
-    pub fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+    pub fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
         Ok(Self {
             api: Value::read(reader, Self::VERSION)?,
             version: Value::read(reader, Self::VERSION)?,
@@ -65,7 +65,7 @@ impl RequestHead {
 ///
 /// # Errors
 /// The bytes are malformed.
-pub fn read_request<R: Request>(reader: &mut Reader, version: i16) -> Result<R, Malformed> {
+pub fn read_request<R: Request>(reader: &mut Reader, version: i16) -> Result<R, DecodeError> {
     let version = R::version(version);
     reader.skip_tags(version)?;
     R::read(reader, version)
@@ -73,24 +73,33 @@ pub fn read_request<R: Request>(reader: &mut Reader, version: i16) -> Result<R, 
 
 /// Encodes a response as a length-prefixed frame.
 #[must_use]
-pub fn answer<R: Request>(correlation: i32, version: i16, answer: &R::Answer) -> Vec<Bytes> {
+pub fn encode_response<R: Request>(
+    correlation: i32,
+    version: i16,
+    response: &R::Response,
+) -> Vec<Bytes> {
     let (mut writer, version) = (Writer::default(), R::version(version));
     correlation.write(&mut writer, version);
-    if !R::IS_ANSWERED_PLAINLY {
+    if !R::HAS_V0_RESPONSE_HEADER {
         writer.no_tags(version);
     }
-    answer.write(&mut writer, version);
+    response.write(&mut writer, version);
     writer.frame()
 }
 
 /// Encodes a request as a length-prefixed frame.
 #[must_use]
-pub fn call<R: Request>(correlation: i32, version: i16, client: &str, request: &R) -> Vec<Bytes> {
-    let (mut writer, head) = (Writer::default(), RequestHead::VERSION);
-    R::KEY.write(&mut writer, head);
-    version.write(&mut writer, head);
-    correlation.write(&mut writer, head);
-    client.to_owned().write(&mut writer, head);
+pub fn encode_request<R: Request>(
+    correlation: i32,
+    version: i16,
+    client: &str,
+    request: &R,
+) -> Vec<Bytes> {
+    let (mut writer, header) = (Writer::default(), RequestHeader::VERSION);
+    R::KEY.write(&mut writer, header);
+    version.write(&mut writer, header);
+    correlation.write(&mut writer, header);
+    client.to_owned().write(&mut writer, header);
     let version = R::version(version);
     writer.no_tags(version);
     request.write(&mut writer, version);
@@ -101,16 +110,16 @@ pub fn call<R: Request>(correlation: i32, version: i16, client: &str, request: &
 ///
 /// # Errors
 /// The bytes are malformed.
-pub fn read_answer<R: Request>(
+pub fn read_response<R: Request>(
     reader: &mut Reader,
     version: i16,
-) -> Result<(i32, R::Answer), Malformed> {
+) -> Result<(i32, R::Response), DecodeError> {
     let version = R::version(version);
     let correlation = i32::read(reader, version)?;
-    if !R::IS_ANSWERED_PLAINLY {
+    if !R::HAS_V0_RESPONSE_HEADER {
         reader.skip_tags(version)?;
     }
-    let answer = R::Answer::read(reader, version)?;
+    let response = R::Response::read(reader, version)?;
     reader.end()?;
-    Ok((correlation, answer))
+    Ok((correlation, response))
 }

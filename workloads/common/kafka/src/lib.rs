@@ -10,28 +10,33 @@
 
 pub mod apis;
 mod batch;
-mod compose;
+mod builder;
 mod consumer;
+mod decompress;
 mod error;
+mod filter;
 mod frame;
 mod message;
-mod prune;
 mod reader;
 mod records;
 #[cfg(test)]
 mod tests;
-mod unpack;
 mod value;
 mod version;
 mod writer;
 
-pub use batch::{BadBatch, Batch, BatchHead, NO_PRODUCER};
-pub use compose::{NewRecord, Stamp, batch_of};
-pub use consumer::{CONSUMERS, share, shared, subscribed, subscription};
+pub use batch::{Batch, BatchError, BatchHeader, NO_PRODUCER};
+pub use builder::{NewRecord, ProducerStamp, build_batch};
+pub use consumer::{
+    CONSUMER_PROTOCOL_TYPE, assigned_partitions, encode_assignment, encode_subscription,
+    subscribed_topics,
+};
 pub use error::ErrorCode;
-pub use frame::{Request, RequestHead, answer, call, read_answer, read_request};
-pub use prune::Pruned;
-pub use reader::{Malformed, Reader};
+pub use filter::Filtered;
+pub use frame::{
+    Request, RequestHeader, encode_request, encode_response, read_request, read_response,
+};
+pub use reader::{DecodeError, Reader};
 pub use records::Record;
 pub use value::Value;
 pub use version::Version;

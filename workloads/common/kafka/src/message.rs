@@ -27,7 +27,7 @@ macro_rules! message {
         }
 
         impl $crate::Value for $name {
-            fn read(reader: &mut $crate::Reader, version: $crate::Version) -> Result<Self, $crate::Malformed> {
+            fn read(reader: &mut $crate::Reader, version: $crate::Version) -> Result<Self, $crate::DecodeError> {
                 let message = Self {
                     $( $field: if $crate::message!(@is_in version $($versions)?) {
                         $crate::Value::read(reader, version)?

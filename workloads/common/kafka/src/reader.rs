@@ -6,33 +6,33 @@ use crate::version::Version;
 
 /// Why decoding failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Malformed {
+pub enum DecodeError {
     /// The input is truncated.
     #[error("unexpected end of input")]
-    Short,
+    Truncated,
     /// Bytes remain after the message.
     #[error("trailing bytes after the message")]
-    Long,
+    TrailingBytes,
     /// A length is negative, or a varint overflows.
     #[error("invalid length")]
     Length,
     /// A string is not UTF-8.
     #[error("a string is not valid UTF-8")]
-    Text,
+    InvalidUtf8,
     /// A non-nullable field is null.
     #[error("a required field is null")]
     Null,
     /// The type tag or format version is unknown.
     #[error("unknown type or format version")]
-    Kind,
+    UnknownType,
     /// The arrays exceed the reader's element limit.
     #[error("too many array elements")]
-    Elements,
+    TooManyElements,
 }
 
-impl From<TryGetError> for Malformed {
+impl From<TryGetError> for DecodeError {
     fn from(_: TryGetError) -> Self {
-        Self::Short
+        Self::Truncated
     }
 }
 
@@ -57,24 +57,24 @@ impl Reader {
     ///
     /// # Errors
     /// Bytes remain.
-    pub fn end(&self) -> Result<(), Malformed> {
+    pub fn end(&self) -> Result<(), DecodeError> {
         match self.rest.is_empty() {
             true => Ok(()),
-            false => Err(Malformed::Long),
+            false => Err(DecodeError::TrailingBytes),
         }
     }
 
-    pub(crate) fn take(&mut self, length: usize) -> Result<Bytes, Malformed> {
+    pub(crate) fn take(&mut self, length: usize) -> Result<Bytes, DecodeError> {
         match length <= self.rest.len() {
             true => Ok(self.rest.split_to(length)),
-            false => Err(Malformed::Short),
+            false => Err(DecodeError::Truncated),
         }
     }
 
     /// Deducts from the element budget.
-    pub(crate) fn spend(&mut self, elements: usize) -> Result<(), Malformed> {
+    pub(crate) fn spend(&mut self, elements: usize) -> Result<(), DecodeError> {
         let left = self.elements.checked_sub(elements);
-        self.elements = left.ok_or(Malformed::Elements)?;
+        self.elements = left.ok_or(DecodeError::TooManyElements)?;
         Ok(())
     }
 
@@ -83,7 +83,7 @@ impl Reader {
         &mut self,
         version: Version,
         is_short: bool,
-    ) -> Result<Option<usize>, Malformed> {
+    ) -> Result<Option<usize>, DecodeError> {
         let length = match (version.is_flexible(), is_short) {
             (true, _) => i64::from(self.varint()?) - 1,
             (false, true) => i64::from(self.rest.try_get_i16()?),
@@ -93,7 +93,7 @@ impl Reader {
             -1 => Ok(None),
             _ => usize::try_from(length)
                 .map(Some)
-                .map_err(|_| Malformed::Length),
+                .map_err(|_| DecodeError::Length),
         }
     }
 
@@ -101,7 +101,7 @@ impl Reader {
     ///
     /// # Errors
     /// The tagged fields are malformed.
-    pub fn skip_tags(&mut self, version: Version) -> Result<(), Malformed> {
+    pub fn skip_tags(&mut self, version: Version) -> Result<(), DecodeError> {
         if version.is_flexible() {
             for _ in 0..self.varint()? {
                 self.varint()?;
@@ -112,7 +112,7 @@ impl Reader {
         Ok(())
     }
 
-    fn varint(&mut self) -> Result<u32, Malformed> {
+    fn varint(&mut self) -> Result<u32, DecodeError> {
         let mut value = 0;
         for shift in (0..u32::BITS).step_by(7) {
             let byte = self.rest.try_get_u8()?;
@@ -125,6 +125,6 @@ impl Reader {
                 return Ok(value);
             }
         }
-        Err(Malformed::Length)
+        Err(DecodeError::Length)
     }
 }

@@ -4,7 +4,7 @@ use std::iter;
 
 use bytes::BufMut;
 
-use crate::reader::Malformed;
+use crate::reader::DecodeError;
 
 /// A record that borrows from its batch. Record headers are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct Record<'a> {
 
 /// The bases of a batch's offset and timestamp deltas.
 #[derive(Clone, Copy)]
-pub(crate) struct Origin {
+pub(crate) struct DeltaBase {
     pub offset: i64,
     pub timestamp: i64,
     /// The log append time, which overrides every record's timestamp.
@@ -30,8 +30,8 @@ pub(crate) struct Origin {
 
 pub(crate) fn records(
     mut rest: &[u8],
-    origin: Origin,
-) -> impl Iterator<Item = Result<Record<'_>, Malformed>> {
+    origin: DeltaBase,
+) -> impl Iterator<Item = Result<Record<'_>, DecodeError>> {
     iter::from_fn(move || {
         if rest.is_empty() {
             return None;
@@ -48,52 +48,58 @@ pub(crate) fn records(
 #[inline(always)]
 pub(crate) fn take_record<'a>(
     rest: &mut &'a [u8],
-    origin: Origin,
-) -> Result<Record<'a>, Malformed> {
-    let mut own = take_part(rest)?.ok_or(Malformed::Null)?;
+    origin: DeltaBase,
+) -> Result<Record<'a>, DecodeError> {
+    let mut own = take_bytes(rest)?.ok_or(DecodeError::Null)?;
     // Record attributes, currently unused.
     take_byte(&mut own)?;
-    let made = origin.timestamp.saturating_add(take_number(&mut own)?);
+    let made = origin.timestamp.saturating_add(take_varint(&mut own)?);
     Ok(Record {
         timestamp: origin.append_time.unwrap_or(made),
-        offset: origin.offset.saturating_add(take_number(&mut own)?),
-        key: take_part(&mut own)?,
-        value: take_part(&mut own)?,
+        offset: origin.offset.saturating_add(take_varint(&mut own)?),
+        key: take_bytes(&mut own)?,
+        value: take_bytes(&mut own)?,
     })
 }
 
 /// Copies encoded records and adds `shift` to each timestamp delta.
-pub(crate) fn put_moved(bytes: &mut Vec<u8>, mut rest: &[u8], shift: i64) -> Result<(), Malformed> {
+pub(crate) fn put_rebased(
+    bytes: &mut Vec<u8>,
+    mut rest: &[u8],
+    shift: i64,
+) -> Result<(), DecodeError> {
     while !rest.is_empty() {
-        let mut own = take_part(&mut rest)?.ok_or(Malformed::Null)?;
+        let mut own = take_bytes(&mut rest)?.ok_or(DecodeError::Null)?;
         let mut moved = vec![take_byte(&mut own)?];
-        put_number(&mut moved, take_number(&mut own)?.wrapping_add(shift));
+        put_varint(&mut moved, take_varint(&mut own)?.wrapping_add(shift));
         moved.extend_from_slice(own);
-        put_part(bytes, Some(&moved));
+        put_bytes(bytes, Some(&moved));
     }
     Ok(())
 }
 
 #[inline(always)]
-fn take_part<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
-    let length = take_number(rest)?;
+fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, DecodeError> {
+    let length = take_varint(rest)?;
     if length == -1 {
         return Ok(None);
     }
-    let length = usize::try_from(length).map_err(|_| Malformed::Length)?;
-    let (part, after) = rest.split_at_checked(length).ok_or(Malformed::Short)?;
+    let length = usize::try_from(length).map_err(|_| DecodeError::Length)?;
+    let (part, after) = rest
+        .split_at_checked(length)
+        .ok_or(DecodeError::Truncated)?;
     *rest = after;
     Ok(Some(part))
 }
 
-pub(crate) fn put_part(bytes: &mut Vec<u8>, part: Option<&[u8]>) {
-    put_number(bytes, part.map_or(-1, |part| part.len() as i64));
+pub(crate) fn put_bytes(bytes: &mut Vec<u8>, part: Option<&[u8]>) {
+    put_varint(bytes, part.map_or(-1, |part| part.len() as i64));
     bytes.put_slice(part.unwrap_or_default());
 }
 
 /// Reads a zigzag varint.
 #[inline(always)]
-fn take_number(rest: &mut &[u8]) -> Result<i64, Malformed> {
+fn take_varint(rest: &mut &[u8]) -> Result<i64, DecodeError> {
     let mut value = 0u64;
     for shift in (0..u64::BITS).step_by(7) {
         let byte = take_byte(rest)?;
@@ -102,14 +108,16 @@ fn take_number(rest: &mut &[u8]) -> Result<i64, Malformed> {
             return Ok((value >> 1) as i64 ^ -((value & 1) as i64));
         }
     }
-    Err(Malformed::Length)
+    Err(DecodeError::Length)
 }
 
-fn take_byte(rest: &mut &[u8]) -> Result<u8, Malformed> {
-    rest.split_off_first().copied().ok_or(Malformed::Short)
+fn take_byte(rest: &mut &[u8]) -> Result<u8, DecodeError> {
+    rest.split_off_first()
+        .copied()
+        .ok_or(DecodeError::Truncated)
 }
 
-pub(crate) fn put_number(bytes: &mut Vec<u8>, number: i64) {
+pub(crate) fn put_varint(bytes: &mut Vec<u8>, number: i64) {
     let mut value = (number << 1 ^ number >> 63) as u64;
     while value >= 0x80 {
         bytes.push(value as u8 | 0x80);

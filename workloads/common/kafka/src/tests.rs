@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use crate::apis::{FetchAnswer, FetchRequest, FetchedPartition, FetchedTopic, MetadataRequest};
+use crate::apis::{FetchRequest, FetchResponse, FetchedPartition, FetchedTopic, MetadataRequest};
 use crate::{
-    BadBatch, Batch, BatchHead, NewRecord, Reader, RequestHead, Stamp, answer, batch_of, call,
-    read_answer, read_request,
+    Batch, BatchError, BatchHeader, NewRecord, ProducerStamp, Reader, RequestHeader, build_batch,
+    encode_request, encode_response, read_request, read_response,
 };
 
 /// Five records; the later ones have keys, too.
@@ -20,24 +20,24 @@ fn batch() -> Vec<u8> {
             value,
         }
     });
-    let stamp = Stamp {
+    let stamp = ProducerStamp {
         producer: 7,
         epoch: 1,
         sequence: i32::MAX - 1,
     };
-    batch_of(&records.collect::<Vec<_>>(), stamp)
+    build_batch(&records.collect::<Vec<_>>(), stamp)
 }
 
 #[test]
-fn records_come_back_with_their_offsets_and_times() {
+fn records_round_trip_with_offsets_and_timestamps() {
     let bytes = batch();
-    let batch = Batch::first(&bytes).unwrap();
-    assert_eq!((batch.head.count, batch.head.last_offset()), (5, 4));
+    let batch = Batch::parse(&bytes).unwrap();
+    assert_eq!((batch.header.count, batch.header.last_offset()), (5, 4));
     assert_eq!(
-        (batch.head.base_timestamp, batch.head.newest_timestamp),
+        (batch.header.base_timestamp, batch.header.max_timestamp),
         (-9, 19)
     );
-    assert_eq!(batch.head.last_sequence(), 2, "the sequence wraps to 0");
+    assert_eq!(batch.header.last_sequence(), 2, "the sequence wraps to 0");
     for (at, record) in (0..).zip(batch.records()) {
         let (record, text) = (record.unwrap(), at.to_string());
         assert_eq!((record.offset, record.timestamp), (at, at * 7 - 9));
@@ -48,21 +48,21 @@ fn records_come_back_with_their_offsets_and_times() {
 }
 
 #[test]
-fn a_batch_is_whole_or_it_is_none() {
+fn truncated_and_corrupt_batches_are_rejected() {
     let bytes = batch();
     for length in 0..bytes.len() {
-        let needs = if length < BatchHead::BYTES {
-            BatchHead::BYTES
+        let needs = if length < BatchHeader::BYTES {
+            BatchHeader::BYTES
         } else {
             bytes.len()
         };
-        let found = Batch::first(&bytes[..length]).err();
-        assert_eq!(found, Some(BadBatch::Short { needs }));
+        let found = Batch::parse(&bytes[..length]).err();
+        assert_eq!(found, Some(BatchError::Truncated { needs }));
     }
     for bit in 16 * 8..bytes.len() * 8 {
         let mut changed = bytes.clone();
         changed[bit / 8] ^= 1 << (bit % 8);
-        assert!(Batch::first(&changed).is_err(), "bit {bit}");
+        assert!(Batch::parse(&changed).is_err(), "bit {bit}");
     }
 }
 
@@ -71,29 +71,32 @@ proptest! {
     #[test]
     fn no_bytes_make_it_panic(damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..9)) {
         let mut bytes = batch();
-        let records = &mut bytes[BatchHead::BYTES..];
+        let records = &mut bytes[BatchHeader::BYTES..];
         for (at, byte) in damage {
             records[at.index(records.len())] = byte;
         }
-        let head = BatchHead::read(&bytes).unwrap();
-        let batch = Batch { head, bytes: &bytes };
+        let head = BatchHeader::read(&bytes).unwrap();
+        let batch = Batch { header: head, bytes: &bytes };
         prop_assert!(batch.records().count() <= bytes.len());
     }
 }
 
 #[test]
-fn a_call_and_its_answer_are_frames() {
+fn request_and_response_frames_round_trip() {
     for version in [4, 12] {
         let request = FetchRequest {
             max_bytes: 9,
             ..FetchRequest::default()
         };
-        let frame = call(3, version, "me", &request).concat();
+        let frame = encode_request(3, version, "me", &request).concat();
         assert_eq!(frame[..4], (frame.len() as u32 - 4).to_be_bytes());
         let mut reader = Reader::new(Bytes::from(frame).slice(4..), 9);
-        let head = RequestHead::read(&mut reader).unwrap();
-        assert_eq!((head.api, head.version, head.correlation), (1, version, 3));
-        assert_eq!(head.client.as_deref(), Some("me"));
+        let header = RequestHeader::read(&mut reader).unwrap();
+        assert_eq!(
+            (header.api, header.version, header.correlation),
+            (1, version, 3)
+        );
+        assert_eq!(header.client.as_deref(), Some("me"));
         assert_eq!(read_request(&mut reader, version), Ok(request));
         // The large payload is a separate chunk between two small ones.
         let records = [1, 9000, 2].map(|length| FetchedPartition {
@@ -106,27 +109,30 @@ fn a_call_and_its_answer_are_frames() {
             id: 0,
             partitions: records.into(),
         };
-        let fetched = FetchAnswer {
+        let fetched = FetchResponse {
             topics: vec![topic],
-            ..FetchAnswer::default()
+            ..FetchResponse::default()
         };
-        let pieces = answer::<FetchRequest>(3, version, &fetched);
+        let pieces = encode_response::<FetchRequest>(3, version, &fetched);
         assert_eq!(pieces.len(), 3);
         let frame = pieces.concat();
         assert_eq!(frame[..4], (frame.len() as u32 - 4).to_be_bytes());
         let mut reader = Reader::new(Bytes::from(frame).slice(4..), 9);
         assert_eq!(
-            read_answer::<FetchRequest>(&mut reader, version),
+            read_response::<FetchRequest>(&mut reader, version),
             Ok((3, fetched))
         );
     }
 }
 
 #[test]
-fn librdkafka_asks_for_all_topics_with_bytes_to_spare() {
+fn trailing_bytes_from_librdkafka_are_ignored() {
     let sent = b"\0\x03\0\x09\0\0\0\x03\0\x07rdkafka\0\0\0\0\0\x01\0\0\0";
     let mut reader = Reader::new(Bytes::from_static(sent), 9);
-    let head = RequestHead::read(&mut reader).unwrap();
-    let request: MetadataRequest = read_request(&mut reader, head.version).unwrap();
-    assert_eq!((request.topics, request.creates), (None, false));
+    let header = RequestHeader::read(&mut reader).unwrap();
+    let request: MetadataRequest = read_request(&mut reader, header.version).unwrap();
+    assert_eq!(
+        (request.topics, request.allow_auto_topic_creation),
+        (None, false)
+    );
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
 
-use crate::reader::{Malformed, Reader};
+use crate::reader::{DecodeError, Reader};
 use crate::version::Version;
 use crate::writer::Writer;
 
@@ -15,7 +15,7 @@ pub trait Value: Sized {
     ///
     /// # Errors
     /// The bytes are malformed.
-    fn read(reader: &mut Reader, version: Version) -> Result<Self, Malformed>;
+    fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError>;
     /// Encodes the value.
     fn write(&self, writer: &mut Writer, version: Version);
 }
@@ -23,7 +23,7 @@ pub trait Value: Sized {
 macro_rules! numbers {
     ($($number:ty: $get:ident, $put:ident;)*) => {$(
         impl Value for $number {
-            fn read(reader: &mut Reader, _: Version) -> Result<Self, Malformed> {
+            fn read(reader: &mut Reader, _: Version) -> Result<Self, DecodeError> {
                 Ok(reader.rest.$get()?)
             }
 
@@ -43,7 +43,7 @@ numbers! {
 }
 
 impl<T: Value> Value for Arc<T> {
-    fn read(reader: &mut Reader, version: Version) -> Result<Self, Malformed> {
+    fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
         T::read(reader, version).map(Self::new)
     }
 
@@ -53,7 +53,7 @@ impl<T: Value> Value for Arc<T> {
 }
 
 impl Value for bool {
-    fn read(reader: &mut Reader, version: Version) -> Result<Self, Malformed> {
+    fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
         Ok(i8::read(reader, version)? != 0)
     }
 
@@ -63,7 +63,7 @@ impl Value for bool {
 }
 
 /// A length-prefixed type. It is nullable when wrapped in an [`Option`].
-pub trait Counted: Sized {
+pub trait LengthPrefixed: Sized {
     /// Whether the length has two bytes instead of four in non-flexible versions.
     const IS_SHORT: bool = false;
     /// Its length.
@@ -72,14 +72,17 @@ pub trait Counted: Sized {
     ///
     /// # Errors
     /// The bytes are malformed.
-    fn read_counted(reader: &mut Reader, version: Version, count: usize)
-    -> Result<Self, Malformed>;
+    fn read_counted(
+        reader: &mut Reader,
+        version: Version,
+        count: usize,
+    ) -> Result<Self, DecodeError>;
     /// Encodes the content after the length.
     fn write_counted(&self, writer: &mut Writer, version: Version);
 }
 
-impl<T: Counted> Value for Option<T> {
-    fn read(reader: &mut Reader, version: Version) -> Result<Self, Malformed> {
+impl<T: LengthPrefixed> Value for Option<T> {
+    fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
         let count = reader.length(version, T::IS_SHORT)?;
         count
             .map(|count| T::read_counted(reader, version, count))
@@ -94,9 +97,9 @@ impl<T: Counted> Value for Option<T> {
     }
 }
 
-impl<T: Counted> Value for T {
-    fn read(reader: &mut Reader, version: Version) -> Result<Self, Malformed> {
-        Option::<T>::read(reader, version)?.ok_or(Malformed::Null)
+impl<T: LengthPrefixed> Value for T {
+    fn read(reader: &mut Reader, version: Version) -> Result<Self, DecodeError> {
+        Option::<T>::read(reader, version)?.ok_or(DecodeError::Null)
     }
 
     fn write(&self, writer: &mut Writer, version: Version) {
@@ -105,16 +108,16 @@ impl<T: Counted> Value for T {
     }
 }
 
-impl Counted for String {
+impl LengthPrefixed for String {
     const IS_SHORT: bool = true;
 
     fn count(&self) -> usize {
         self.len()
     }
 
-    fn read_counted(reader: &mut Reader, _: Version, count: usize) -> Result<Self, Malformed> {
+    fn read_counted(reader: &mut Reader, _: Version, count: usize) -> Result<Self, DecodeError> {
         let bytes = reader.take(count)?;
-        let text = std::str::from_utf8(&bytes).map_err(|_| Malformed::Text)?;
+        let text = std::str::from_utf8(&bytes).map_err(|_| DecodeError::InvalidUtf8)?;
         Ok(text.to_owned())
     }
 
@@ -123,12 +126,12 @@ impl Counted for String {
     }
 }
 
-impl Counted for Bytes {
+impl LengthPrefixed for Bytes {
     fn count(&self) -> usize {
         self.len()
     }
 
-    fn read_counted(reader: &mut Reader, _: Version, count: usize) -> Result<Self, Malformed> {
+    fn read_counted(reader: &mut Reader, _: Version, count: usize) -> Result<Self, DecodeError> {
         reader.take(count)
     }
 
@@ -137,7 +140,7 @@ impl Counted for Bytes {
     }
 }
 
-impl<T: Value> Counted for Vec<T> {
+impl<T: Value> LengthPrefixed for Vec<T> {
     fn count(&self) -> usize {
         self.len()
     }
@@ -146,7 +149,7 @@ impl<T: Value> Counted for Vec<T> {
         reader: &mut Reader,
         version: Version,
         count: usize,
-    ) -> Result<Self, Malformed> {
+    ) -> Result<Self, DecodeError> {
         reader.spend(count)?;
         // No preallocation: `count` is untrusted.
         let mut elements = Vec::new();
@@ -162,7 +165,7 @@ impl<T: Value> Counted for Vec<T> {
     }
 }
 
-impl<T: Value + Ord> Counted for BTreeSet<T> {
+impl<T: Value + Ord> LengthPrefixed for BTreeSet<T> {
     fn count(&self) -> usize {
         self.len()
     }
@@ -171,7 +174,7 @@ impl<T: Value + Ord> Counted for BTreeSet<T> {
         reader: &mut Reader,
         version: Version,
         count: usize,
-    ) -> Result<Self, Malformed> {
+    ) -> Result<Self, DecodeError> {
         Vec::read_counted(reader, version, count).map(Self::from_iter)
     }
 
@@ -181,7 +184,7 @@ impl<T: Value + Ord> Counted for BTreeSet<T> {
     }
 }
 
-impl<K: Value + Ord, V: Value> Counted for BTreeMap<K, V> {
+impl<K: Value + Ord, V: Value> LengthPrefixed for BTreeMap<K, V> {
     fn count(&self) -> usize {
         self.len()
     }
@@ -190,7 +193,7 @@ impl<K: Value + Ord, V: Value> Counted for BTreeMap<K, V> {
         reader: &mut Reader,
         version: Version,
         count: usize,
-    ) -> Result<Self, Malformed> {
+    ) -> Result<Self, DecodeError> {
         reader.spend(count)?;
         let mut elements = Self::new();
         for _ in 0..count {

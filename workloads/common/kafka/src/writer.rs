@@ -14,7 +14,7 @@ const LENGTH: usize = 4;
 pub struct Writer {
     pub(crate) bytes: BytesMut,
     /// The large payloads, each with its insert position in `bytes`.
-    apart: Vec<(usize, Bytes)>,
+    large_chunks: Vec<(usize, Bytes)>,
 }
 
 impl Default for Writer {
@@ -23,7 +23,7 @@ impl Default for Writer {
         bytes.put_bytes(0, LENGTH);
         Self {
             bytes,
-            apart: Vec::new(),
+            large_chunks: Vec::new(),
         }
     }
 }
@@ -32,23 +32,23 @@ impl Writer {
     /// Returns the length-prefixed frame as a sequence of chunks.
     #[must_use]
     pub fn frame(mut self) -> Vec<Bytes> {
-        let apart: usize = self.apart.iter().map(|(_, large)| large.len()).sum();
+        let apart: usize = self.large_chunks.iter().map(|(_, large)| large.len()).sum();
         let length = self.bytes.len() - LENGTH + apart;
         (&mut self.bytes[..LENGTH]).put_u32(length as u32);
-        self.pieces()
+        self.into_chunks()
     }
 
     /// Returns the encoded bytes without a length prefix.
     #[must_use]
     pub fn content(self) -> Vec<u8> {
-        let whole = self.pieces().concat();
+        let whole = self.into_chunks().concat();
         whole[LENGTH..].to_vec()
     }
 
-    fn pieces(self) -> Vec<Bytes> {
+    fn into_chunks(self) -> Vec<Bytes> {
         let (mut rest, mut at) = (self.bytes.freeze(), 0);
-        let mut pieces = Vec::with_capacity(1 + 2 * self.apart.len());
-        for (place, large) in self.apart {
+        let mut pieces = Vec::with_capacity(1 + 2 * self.large_chunks.len());
+        for (place, large) in self.large_chunks {
             pieces.push(rest.split_to(place - at));
             pieces.push(large);
             at = place;
@@ -62,7 +62,7 @@ impl Writer {
         if bytes.len() < LARGE {
             self.bytes.extend_from_slice(bytes);
         } else {
-            self.apart.push((self.bytes.len(), bytes.clone()));
+            self.large_chunks.push((self.bytes.len(), bytes.clone()));
         }
     }
 

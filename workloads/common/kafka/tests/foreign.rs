@@ -4,13 +4,13 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use quorate_kafka::apis::*;
-use quorate_kafka::{Malformed, Reader, Request, Value, Version, Writer};
+use quorate_kafka::{DecodeError, Reader, Request, Value, Version, Writer};
 
-const WRITTEN: &str = include_str!("foreign.txt");
+const FIXTURES: &str = include_str!("foreign.txt");
 
 /// API, whether it is a request, version, bytes.
-fn written() -> impl Iterator<Item = (&'static str, bool, i16, Vec<u8>)> {
-    WRITTEN.lines().map(|line| {
+fn fixtures() -> impl Iterator<Item = (&'static str, bool, i16, Vec<u8>)> {
+    FIXTURES.lines().map(|line| {
         let mut words = line.split(' ');
         let (name, version) = (words.next().unwrap(), words.next().unwrap());
         let hex = words.next().unwrap();
@@ -29,7 +29,7 @@ fn written() -> impl Iterator<Item = (&'static str, bool, i16, Vec<u8>)> {
     })
 }
 
-fn again<M: Value>(bytes: Vec<u8>, version: Version) -> Result<Vec<u8>, Malformed> {
+fn round_trip<M: Value>(bytes: Vec<u8>, version: Version) -> Result<Vec<u8>, DecodeError> {
     let mut reader = Reader::new(Bytes::from(bytes), 1000);
     let message = M::read(&mut reader, version)?;
     reader.end()?;
@@ -38,15 +38,15 @@ fn again<M: Value>(bytes: Vec<u8>, version: Version) -> Result<Vec<u8>, Malforme
     Ok(writer.content())
 }
 
-fn either<R: Request>(
+fn round_trip_api<R: Request>(
     is_request: bool,
     version: i16,
     bytes: Vec<u8>,
-) -> Result<Vec<u8>, Malformed> {
+) -> Result<Vec<u8>, DecodeError> {
     assert!(R::VERSIONS.contains(&version));
     match is_request {
-        true => again::<R>(bytes, R::version(version)),
-        false => again::<R::Answer>(bytes, R::version(version)),
+        true => round_trip::<R>(bytes, R::version(version)),
+        false => round_trip::<R::Response>(bytes, R::version(version)),
     }
 }
 
@@ -55,44 +55,44 @@ fn read_and_write(
     is_request: bool,
     version: i16,
     bytes: Vec<u8>,
-) -> Result<Vec<u8>, Malformed> {
+) -> Result<Vec<u8>, DecodeError> {
     let either = match api {
-        "AlterConfigs" => either::<AlterConfigsRequest>,
-        "ApiVersions" => either::<ApiVersionsRequest>,
-        "CreatePartitions" => either::<CreatePartitionsRequest>,
-        "CreateTopics" => either::<CreateTopicsRequest>,
-        "DeleteGroups" => either::<DeleteGroupsRequest>,
-        "DeleteRecords" => either::<DeleteRecordsRequest>,
-        "DeleteTopics" => either::<DeleteTopicsRequest>,
-        "DescribeCluster" => either::<DescribeClusterRequest>,
-        "DescribeConfigs" => either::<DescribeConfigsRequest>,
-        "DescribeGroups" => either::<DescribeGroupsRequest>,
-        "DescribeLogDirs" => either::<DescribeLogDirsRequest>,
-        "ElectLeaders" => either::<ElectLeadersRequest>,
-        "Fetch" => either::<FetchRequest>,
-        "FindCoordinator" => either::<FindCoordinatorRequest>,
-        "Heartbeat" => either::<HeartbeatRequest>,
-        "IncrementalAlterConfigs" => either::<IncrementalAlterConfigsRequest>,
-        "InitProducerId" => either::<InitProducerIdRequest>,
-        "JoinGroup" => either::<JoinGroupRequest>,
-        "LeaveGroup" => either::<LeaveGroupRequest>,
-        "ListGroups" => either::<ListGroupsRequest>,
-        "ListOffsets" => either::<ListOffsetsRequest>,
-        "Metadata" => either::<MetadataRequest>,
-        "OffsetCommit" => either::<OffsetCommitRequest>,
-        "OffsetDelete" => either::<OffsetDeleteRequest>,
-        "OffsetFetch" => either::<OffsetFetchRequest>,
-        "OffsetForLeaderEpoch" => either::<OffsetForLeaderEpochRequest>,
-        "Produce" => either::<ProduceRequest>,
-        "SyncGroup" => either::<SyncGroupRequest>,
+        "AlterConfigs" => round_trip_api::<AlterConfigsRequest>,
+        "ApiVersions" => round_trip_api::<ApiVersionsRequest>,
+        "CreatePartitions" => round_trip_api::<CreatePartitionsRequest>,
+        "CreateTopics" => round_trip_api::<CreateTopicsRequest>,
+        "DeleteGroups" => round_trip_api::<DeleteGroupsRequest>,
+        "DeleteRecords" => round_trip_api::<DeleteRecordsRequest>,
+        "DeleteTopics" => round_trip_api::<DeleteTopicsRequest>,
+        "DescribeCluster" => round_trip_api::<DescribeClusterRequest>,
+        "DescribeConfigs" => round_trip_api::<DescribeConfigsRequest>,
+        "DescribeGroups" => round_trip_api::<DescribeGroupsRequest>,
+        "DescribeLogDirs" => round_trip_api::<DescribeLogDirsRequest>,
+        "ElectLeaders" => round_trip_api::<ElectLeadersRequest>,
+        "Fetch" => round_trip_api::<FetchRequest>,
+        "FindCoordinator" => round_trip_api::<FindCoordinatorRequest>,
+        "Heartbeat" => round_trip_api::<HeartbeatRequest>,
+        "IncrementalAlterConfigs" => round_trip_api::<IncrementalAlterConfigsRequest>,
+        "InitProducerId" => round_trip_api::<InitProducerIdRequest>,
+        "JoinGroup" => round_trip_api::<JoinGroupRequest>,
+        "LeaveGroup" => round_trip_api::<LeaveGroupRequest>,
+        "ListGroups" => round_trip_api::<ListGroupsRequest>,
+        "ListOffsets" => round_trip_api::<ListOffsetsRequest>,
+        "Metadata" => round_trip_api::<MetadataRequest>,
+        "OffsetCommit" => round_trip_api::<OffsetCommitRequest>,
+        "OffsetDelete" => round_trip_api::<OffsetDeleteRequest>,
+        "OffsetFetch" => round_trip_api::<OffsetFetchRequest>,
+        "OffsetForLeaderEpoch" => round_trip_api::<OffsetForLeaderEpochRequest>,
+        "Produce" => round_trip_api::<ProduceRequest>,
+        "SyncGroup" => round_trip_api::<SyncGroupRequest>,
         other => panic!("{other} is not known"),
     };
     either(is_request, version, bytes)
 }
 
 #[test]
-fn what_another_wrote_is_read_and_written_the_same() {
-    for (api, is_request, version, bytes) in written() {
+fn kafka_python_messages_round_trip() {
+    for (api, is_request, version, bytes) in fixtures() {
         let found = read_and_write(api, is_request, version, bytes.clone());
         assert_eq!(found, Ok(bytes), "{api} {version}, request: {is_request}");
     }
@@ -104,7 +104,7 @@ proptest! {
     fn no_bytes_make_it_panic(seed: u64) {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut refused = 0;
-        for (api, is_request, version, mut bytes) in written() {
+        for (api, is_request, version, mut bytes) in fixtures() {
             for _ in 0..rng.usize(1..4) {
                 let at = rng.usize(..=bytes.len());
                 match rng.u8(..4) {
@@ -127,6 +127,6 @@ proptest! {
 #[test]
 fn elements_are_counted_before_they_are_read() {
     let empty_texts = [vec![0, 0, 0x10, 0], vec![0; 0x2000]].concat();
-    let found = again::<DeleteTopicsRequest>(empty_texts, DeleteTopicsRequest::version(1));
-    assert_eq!(found, Err(Malformed::Elements));
+    let found = round_trip::<DeleteTopicsRequest>(empty_texts, DeleteTopicsRequest::version(1));
+    assert_eq!(found, Err(DecodeError::TooManyElements));
 }

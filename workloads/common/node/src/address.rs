@@ -7,16 +7,16 @@ use crate::resolve::split;
 /// Longest DNS name.
 const MAX_HOST_BYTES: usize = 253;
 
-const NO_ADDRESS: &str = "must be a DNS name and port, as name-0.name-peers.default.svc:7071";
+const INVALID_ADDRESS: &str = "must be a DNS name and port, as name-0.name-peers.default.svc:7071";
 
 /// Returns why a member name (its pod's name) is invalid, if it is.
-pub fn name_fault(name: &str) -> Option<&'static str> {
+pub fn name_error(name: &str) -> Option<&'static str> {
     (!is_name(name)).then_some("must be 1 to 253 letters, digits, `-`, `.` or `_`")
 }
 
 /// Returns why a bind address is invalid, if it is. A link-local address needs a zone (`%eth0`), which no setting accepts,
 /// and the OS would report only "invalid argument".
-pub fn bind_address_fault(address: IpAddr) -> Option<&'static str> {
+pub fn bind_address_error(address: IpAddr) -> Option<&'static str> {
     let IpAddr::V6(address) = address else {
         return None;
     };
@@ -27,9 +27,9 @@ pub fn bind_address_fault(address: IpAddr) -> Option<&'static str> {
 }
 
 /// Returns why a peer address is invalid, if it is. It must be a DNS name: configurations store it, and pod IPs change.
-pub fn peer_address_fault(address: &str) -> Option<String> {
+pub fn peer_address_error(address: &str) -> Option<String> {
     let Ok((host, port)) = split(address) else {
-        return Some(NO_ADDRESS.into());
+        return Some(INVALID_ADDRESS.into());
     };
     if host.parse::<IpAddr>().is_ok() {
         return Some(
@@ -37,7 +37,7 @@ pub fn peer_address_fault(address: &str) -> Option<String> {
                 .into(),
         );
     }
-    (port == 0 || !is_name(host)).then(|| NO_ADDRESS.into())
+    (port == 0 || !is_name(host)).then(|| INVALID_ADDRESS.into())
 }
 
 /// The host names of a member: its name, its peer host and, for a Kubernetes Service name, the short in-cluster forms.
@@ -77,15 +77,15 @@ mod tests {
             ("127.1.0.1:7071", "an IP address"),
             ("[::1]:7071", "an IP address"),
         ] {
-            let told = peer_address_fault(address).unwrap();
+            let told = peer_address_error(address).unwrap();
             assert!(told.contains(words), "{address}: {told}");
         }
-        assert_eq!(peer_address_fault("a-0.a-peers.default.svc:7071"), None);
+        assert_eq!(peer_address_error("a-0.a-peers.default.svc:7071"), None);
     }
 
     #[test]
-    fn a_link_local_address_lacks_its_zone() {
-        let told = |address: &str| bind_address_fault(address.parse().unwrap());
+    fn link_local_bind_address_is_rejected() {
+        let told = |address: &str| bind_address_error(address.parse().unwrap());
         let words = told("fe80::1").unwrap();
         assert!(words.contains("without its zone"), "{words}");
         for address in ["fd00::1", "::1", "169.254.1.1", "127.0.0.1"] {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_called_as_its_cluster_calls_it() {
+    fn own_names_include_short_cluster_dns_names() {
         let names = own_names("a-0", "a-0.a-peers.default.svc.cluster.local:7071");
         for name in [
             "a-0",

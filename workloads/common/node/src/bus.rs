@@ -13,25 +13,25 @@ use tokio::time::timeout;
 
 use crate::conn::Conn;
 use crate::dial::Dialler;
-use crate::stall::Impatient;
+use crate::write_timeout::WriteTimeout;
 
 /// A member's name.
 type Name = Arc<str>;
 
 /// Messages queued per peer. On overflow the message is lost and the connection is replaced.
-const QUEUE: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 /// A connection fails if a write makes no progress for this long.
-const STALL: Duration = Duration::from_secs(5);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long an inbound connection has to send its cluster ID.
-const GREETING: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The sender closes a connection that is idle for this long.
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The receiver closes a silent connection after this long. It exceeds `IDLE_TIMEOUT`, so the sender must be dead.
-const SILENCE: Duration = Duration::from_secs(90);
+const READ_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How to connect to peers.
 #[derive(Clone, Debug)]
-pub struct Roads {
+pub struct PeerConfig {
     /// Opens the connections.
     pub dialler: Dialler,
     /// The cluster ID, sent first on each connection: another cluster may use the same member names.
@@ -45,59 +45,63 @@ pub struct Roads {
 /// Outbound connections to peers, opened on demand.
 #[derive(Debug)]
 pub struct Bus {
-    roads: Roads,
-    lines: BTreeMap<Name, mpsc::Sender<Bytes>>,
-    lost: mpsc::UnboundedSender<Name>,
+    config: PeerConfig,
+    connections: BTreeMap<Name, mpsc::Sender<Bytes>>,
+    disconnected: mpsc::UnboundedSender<Name>,
 }
 
 impl Bus {
     /// Creates a bus. `disconnected` receives the name of each peer whose connection ends.
-    pub fn new(roads: Roads, lost: mpsc::UnboundedSender<Name>) -> Self {
+    pub fn new(config: PeerConfig, disconnected: mpsc::UnboundedSender<Name>) -> Self {
         Self {
-            roads,
-            lines: BTreeMap::new(),
-            lost,
+            config,
+            connections: BTreeMap::new(),
+            disconnected,
         }
     }
 
     /// Queues a message. Delivery is not guaranteed.
     pub fn send(&mut self, to: &Name, message: Bytes) {
-        self.lines.retain(|_, line| !line.is_closed());
-        let line = self.lines.entry(to.clone()).or_insert_with(|| {
-            let (line, queue) = mpsc::channel(QUEUE);
-            let (roads, lost) = (self.roads.clone(), self.lost.clone());
-            spawn_local(carry(roads, to.clone(), queue, lost));
-            line
+        self.connections.retain(|_, sender| !sender.is_closed());
+        let sender = self.connections.entry(to.clone()).or_insert_with(|| {
+            let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
+            let (config, disconnected) = (self.config.clone(), self.disconnected.clone());
+            spawn_local(run_connection(config, to.clone(), queue, disconnected));
+            sender
         });
-        if line.try_send(message).is_err() {
-            self.lines.remove(to);
+        if sender.try_send(message).is_err() {
+            self.connections.remove(to);
         }
     }
 }
 
-async fn carry(
-    roads: Roads,
+async fn run_connection(
+    config: PeerConfig,
     to: Name,
     queue: mpsc::Receiver<Bytes>,
-    lost: mpsc::UnboundedSender<Name>,
+    disconnected: mpsc::UnboundedSender<Name>,
 ) {
-    if let Err(error) = write_all(&roads, &to, queue).await {
+    if let Err(error) = write_all(&config, &to, queue).await {
         tracing::debug!(%to, %error, "a connection between members ended");
     }
     // Fails only if the receiver has shut down.
-    let _ = lost.send(to);
+    let _ = disconnected.send(to);
 }
 
-async fn write_all(roads: &Roads, to: &Name, mut queue: mpsc::Receiver<Bytes>) -> io::Result<()> {
-    let address = format!("{to}{}:{}", roads.domain, roads.port);
-    let conn = roads
+async fn write_all(
+    config: &PeerConfig,
+    to: &Name,
+    mut queue: mpsc::Receiver<Bytes>,
+) -> io::Result<()> {
+    let address = format!("{to}{}:{}", config.domain, config.port);
+    let conn = config
         .dialler
         .dial(&address)
         .await
         .map_err(io::Error::other)?;
-    let mut conn = BufWriter::with_capacity(64 << 10, Impatient::new(conn, STALL));
-    write(&mut conn, roads.cluster.as_bytes()).await?;
-    while let Ok(Some(message)) = timeout(IDLE, queue.recv()).await {
+    let mut conn = BufWriter::with_capacity(64 << 10, WriteTimeout::new(conn, WRITE_TIMEOUT));
+    write(&mut conn, config.cluster.as_bytes()).await?;
+    while let Ok(Some(message)) = timeout(IDLE_TIMEOUT, queue.recv()).await {
         write(&mut conn, &message).await?;
         while let Ok(message) = queue.try_recv() {
             write(&mut conn, &message).await?;
@@ -107,7 +111,7 @@ async fn write_all(roads: &Roads, to: &Name, mut queue: mpsc::Receiver<Bytes>) -
     conn.shutdown().await
 }
 
-async fn write(conn: &mut BufWriter<Impatient<Conn>>, message: &[u8]) -> io::Result<()> {
+async fn write(conn: &mut BufWriter<WriteTimeout<Conn>>, message: &[u8]) -> io::Result<()> {
     let length = u32::try_from(message.len()).map_err(io::Error::other)?;
     conn.write_u32(length).await?;
     conn.write_all(message).await
@@ -120,24 +124,24 @@ async fn write(conn: &mut BufWriter<Impatient<Conn>>, message: &[u8]) -> io::Res
 pub async fn listen(
     conn: Conn,
     cluster: &str,
-    at_most: usize,
-    mut hand_on: impl FnMut(Bytes) -> io::Result<()>,
+    max_bytes: usize,
+    mut on_message: impl FnMut(Bytes) -> io::Result<()>,
 ) -> io::Result<()> {
     let mut conn = BufReader::with_capacity(64 << 10, conn);
-    let greeting = timeout(GREETING, read(&mut conn, cluster.len())).await??;
+    let greeting = timeout(HANDSHAKE_TIMEOUT, read(&mut conn, cluster.len())).await??;
     if greeting != cluster.as_bytes() {
         return Err(io::Error::other("the peer belongs to another cluster"));
     }
     loop {
-        let message = timeout(SILENCE, read(&mut conn, at_most)).await??;
-        hand_on(message.into())?;
+        let message = timeout(READ_TIMEOUT, read(&mut conn, max_bytes)).await??;
+        on_message(message.into())?;
     }
 }
 
 /// Reads one message. The buffer grows as bytes arrive, so a false length prefix allocates nothing.
-async fn read(conn: &mut BufReader<Conn>, at_most: usize) -> io::Result<Vec<u8>> {
+async fn read(conn: &mut BufReader<Conn>, max_bytes: usize) -> io::Result<Vec<u8>> {
     let length = conn.read_u32().await?;
-    if length as usize > at_most {
+    if length as usize > max_bytes {
         return Err(io::Error::other("the message is too long"));
     }
     let mut message = Vec::new();

@@ -4,7 +4,7 @@
 //! sources behave alike and fail with the same message. clap stops at the first error, so each value is first parsed
 //! alone, to report all errors at once.
 
-mod faults;
+mod errors;
 mod file;
 mod flags;
 mod limits;
@@ -17,16 +17,16 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, Command};
 use serde::Serialize;
 
-pub use faults::{ConfigError, Faults};
+pub use errors::{ConfigError, ConfigErrors};
 pub use limits::check_limits;
 pub use member::check_member;
-pub use names::Names;
+pub use names::SettingNames;
 
 /// The settings of a program: a struct with `#[derive(clap::Args, serde::Serialize)]`, `#[arg(long)]` on each
 /// field and `#[serde(rename_all = "camelCase")]`. Environment and file names follow from the fields' names.
 pub trait Settings: clap::Args + Serialize {
     /// Validates the parsed settings, including constraints between them.
-    fn check(&self, faults: &mut Faults);
+    fn check(&self, faults: &mut ConfigErrors);
 
     /// Whether serving a request may block on disk reads.
     fn reads_disk(&self) -> bool {
@@ -68,7 +68,7 @@ pub fn load_from<S: Settings>(
     environment: &dyn Fn(&str) -> Option<OsString>,
 ) -> Result<Loaded<S>, ConfigError> {
     let command = command::<S>(program);
-    let mut faults = Faults::default();
+    let mut faults = ConfigErrors::default();
     let flags = match flags::read(&command, arguments, &mut faults) {
         flags::Flags::Print(text) => return Ok(Loaded::Print(text)),
         flags::Flags::Given(flags) => flags,
@@ -102,14 +102,14 @@ pub fn load_from<S: Settings>(
     }
     if !faults.is_empty() {
         // Also report validation errors, as far as they can be found without the unparsable values.
-        if let Ok(settings) = flags::build::<S>(&command, &values, &mut Faults::default()) {
+        if let Ok(settings) = flags::build::<S>(&command, &values, &mut ConfigErrors::default()) {
             settings.check(&mut faults);
         }
     }
-    faults.done()?;
+    faults.finish()?;
     let settings: S = flags::build(&command, &values, &mut faults)?;
     settings.check(&mut faults);
-    faults.done()?;
+    faults.finish()?;
     if flags.contains_key(PRINT) {
         return serde_saphyr::to_string(&settings)
             .map(Loaded::Print)
@@ -139,7 +139,7 @@ fn command<S: Settings>(program: Program) -> Command {
     command.mut_args(|arg| match arg.get_id().as_str() {
         PRINT => arg,
         id => {
-            let variable = Names::of(id).variable;
+            let variable = SettingNames::of(id).variable;
             arg.env(variable)
         }
     })
@@ -162,7 +162,7 @@ fn ids(arg: &Arg) -> impl Iterator<Item = String> {
 
 /// Reads a setting's environment variable. An empty one counts as unset, since manifests often contain such lines.
 fn given(environment: &dyn Fn(&str) -> Option<OsString>, id: &str) -> Option<OsString> {
-    environment(&Names::of(id).variable).filter(|value| !value.is_empty())
+    environment(&SettingNames::of(id).variable).filter(|value| !value.is_empty())
 }
 
 #[cfg(test)]

@@ -14,15 +14,15 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use crate::tls::Tls;
 
 /// Bounds the TLS handshake, so that a silent client cannot hold a connection.
-const HANDSHAKE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a TLS listener requires client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Demand {
+pub enum ClientAuth {
     /// No client certificate is requested.
-    Nothing,
+    Disabled,
     /// Mutual TLS: clients need a certificate issued by the CA.
-    Certificate,
+    Required,
 }
 
 /// A connection with or without TLS.
@@ -42,17 +42,17 @@ impl Conn {
     pub async fn accept(
         tcp: TcpStream,
         tls: Option<&Arc<Tls>>,
-        demand: Demand,
+        client_auth: ClientAuth,
     ) -> io::Result<Self> {
         let Some(tls) = tls else {
             return Ok(Self::Plain(tcp));
         };
-        let config = match demand {
-            Demand::Nothing => tls.server(),
-            Demand::Certificate => tls.mutual_server(),
+        let config = match client_auth {
+            ClientAuth::Disabled => tls.server(),
+            ClientAuth::Required => tls.mutual_server(),
         };
-        let stream =
-            tokio::time::timeout(HANDSHAKE, TlsAcceptor::from(config).accept(tcp)).await??;
+        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, TlsAcceptor::from(config).accept(tcp))
+            .await??;
         Ok(Self::Tls(Box::new(stream.into())))
     }
 
@@ -66,7 +66,7 @@ impl Conn {
         };
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let connect = TlsConnector::from(tls.client()).connect(name, tcp);
-        let stream = tokio::time::timeout(HANDSHAKE, connect).await??;
+        let stream = tokio::time::timeout(HANDSHAKE_TIMEOUT, connect).await??;
         Ok(Self::Tls(Box::new(stream.into())))
     }
 }

@@ -58,7 +58,7 @@ pub struct Dialler {
     /// With certificates peers speak mutual TLS.
     pub tls: Option<Arc<Tls>>,
     /// The connect timeout, per resolved address.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl Dialler {
@@ -77,7 +77,7 @@ impl Dialler {
             if to.is_ipv4() != from.is_ipv4() {
                 continue;
             }
-            match tokio::time::timeout(self.patience, connect(from, to))
+            match tokio::time::timeout(self.timeout, connect(from, to))
                 .await
                 .unwrap_or_else(|late| Err(late.into()))
             {
@@ -98,7 +98,7 @@ impl Dialler {
 
 /// `TCP_USER_TIMEOUT`. A machine that loses power sends no RST. Without this, small writes would be retransmitted with
 /// exponential backoff, for a minute or more after the machine is back.
-const UNACKNOWLEDGED: u32 = 5000;
+const TCP_USER_TIMEOUT_MS: u32 = 5000;
 
 async fn connect(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
     let socket = if to.is_ipv4() {
@@ -107,7 +107,7 @@ async fn connect(from: IpAddr, to: SocketAddr) -> io::Result<TcpStream> {
         TcpSocket::new_v6()
     }?;
     socket.set_nodelay(true)?;
-    set_tcp_user_timeout(&socket, UNACKNOWLEDGED)?;
+    set_tcp_user_timeout(&socket, TCP_USER_TIMEOUT_MS)?;
     if !from.is_unspecified() {
         socket.bind(SocketAddr::new(from, 0))?;
     }
@@ -125,7 +125,7 @@ mod tests {
             from: address.parse().unwrap(),
             resolver: Arc::default(),
             tls: None,
-            patience: Duration::from_secs(5),
+            timeout: Duration::from_secs(5),
         }
     }
 

@@ -16,17 +16,17 @@ use crate::http::problem::{no_such_method, no_such_path};
 
 /// Liveness signal: the main loop touches it, and `/livez` checks its age.
 #[derive(Clone, Debug)]
-pub struct Heartbeat(Arc<Beat>);
+pub struct Heartbeat(Arc<HeartbeatState>);
 
 #[derive(Debug)]
-struct Beat {
+struct HeartbeatState {
     origin: Instant,
     last_ms: AtomicU64,
 }
 
 impl Default for Heartbeat {
     fn default() -> Self {
-        Self(Arc::new(Beat {
+        Self(Arc::new(HeartbeatState {
             origin: Instant::now(),
             last_ms: AtomicU64::new(0),
         }))
@@ -53,14 +53,14 @@ impl Heartbeat {
 }
 
 /// The source of a member's status and readiness.
-pub trait Vitals: Send + Sync + 'static {
+pub trait StatusSource: Send + Sync + 'static {
     /// The document at `/status`.
     fn status(&self) -> MemberStatus;
     /// `Err` says why it cannot serve.
     fn readiness(&self) -> Result<(), String>;
 }
 
-impl<M: Vitals> Vitals for Arc<M> {
+impl<M: StatusSource> StatusSource for Arc<M> {
     fn status(&self) -> MemberStatus {
         (**self).status()
     }
@@ -82,7 +82,7 @@ pub struct Health<M> {
     pub registry: Registry,
 }
 
-impl<M: Vitals> Health<M> {
+impl<M: StatusSource> Health<M> {
     /// The routes.
     pub fn router(self) -> Router {
         Router::new()
@@ -100,7 +100,7 @@ impl<M: Vitals> Health<M> {
     }
 }
 
-async fn live<M: Vitals>(State(health): State<Arc<Health<M>>>) -> Response {
+async fn live<M: StatusSource>(State(health): State<Arc<Health<M>>>) -> Response {
     let age = health.heartbeat.age();
     match age <= health.stalled_after {
         true => "ok\n".into_response(),
@@ -112,21 +112,21 @@ async fn live<M: Vitals>(State(health): State<Arc<Health<M>>>) -> Response {
     }
 }
 
-async fn ready<M: Vitals>(State(health): State<Arc<Health<M>>>) -> Response {
+async fn ready<M: StatusSource>(State(health): State<Arc<Health<M>>>) -> Response {
     match health.member.readiness() {
         Ok(()) => "ok\n".into_response(),
         Err(why) => (StatusCode::SERVICE_UNAVAILABLE, why + "\n").into_response(),
     }
 }
 
-async fn metrics<M: Vitals>(State(health): State<Arc<Health<M>>>) -> Response {
+async fn metrics<M: StatusSource>(State(health): State<Arc<Health<M>>>) -> Response {
     match crate::metrics::text(&health.registry) {
         Ok(text) => ([(header::CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }
 
-async fn status<M: Vitals>(State(health): State<Arc<Health<M>>>) -> Json<MemberStatus> {
+async fn status<M: StatusSource>(State(health): State<Arc<Health<M>>>) -> Json<MemberStatus> {
     Json(health.member.status())
 }
 
@@ -137,13 +137,13 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::about::About;
+    use crate::member_info::MemberInfo;
 
-    struct Sick;
+    struct NotReady;
 
-    impl Vitals for Sick {
+    impl StatusSource for NotReady {
         fn status(&self) -> MemberStatus {
-            let about = About {
+            let about = MemberInfo {
                 kind: "RaftCluster",
                 version: "1",
                 feature_level: 1,
@@ -165,7 +165,7 @@ mod tests {
 
     async fn send(method: &str, stalled_after: Duration, path: &str) -> (StatusCode, String) {
         let health = Health {
-            member: Sick,
+            member: NotReady,
             heartbeat: Heartbeat::default(),
             stalled_after,
             registry: crate::metrics::registry("K", "1").unwrap(),
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_loop_that_stands_still_is_not_alive() {
+    async fn stalled_main_loop_fails_liveness() {
         assert_eq!(get(Duration::from_secs(60), "/livez").await.0, 200);
         assert_eq!(get(Duration::ZERO, "/livez").await.0, 503);
     }
@@ -204,7 +204,7 @@ mod tests {
         let (code, body) = get(Duration::ZERO, "/status").await;
         assert_eq!(
             (code, serde_json::from_str::<MemberStatus>(&body).unwrap()),
-            (StatusCode::OK, Sick.status())
+            (StatusCode::OK, NotReady.status())
         );
         assert!(
             get(Duration::ZERO, "/metrics")
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_says_what_there_is() {
+    async fn unknown_path_and_method_are_explained() {
         let (code, body) = get(Duration::ZERO, "/health").await;
         assert!(code == 404 && body.contains("/livez, /readyz"), "{body}");
         let (code, body) = send("POST", Duration::ZERO, "/status").await;
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_touch_makes_it_young() {
+    fn touch_resets_the_heartbeat_age() {
         let heartbeat = Heartbeat::default();
         std::thread::sleep(Duration::from_millis(20));
         assert!(heartbeat.age() >= Duration::from_millis(15));

@@ -3,12 +3,12 @@
 pub mod admission;
 pub mod base64;
 pub mod body;
-pub mod callers;
+pub mod etags;
 pub mod keys;
 pub mod linger;
 pub mod metrics;
 pub mod observe;
+pub mod origin_policy;
 pub mod parameters;
 pub mod problem;
 pub mod strict;
-pub mod tags;

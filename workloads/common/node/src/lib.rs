@@ -1,28 +1,28 @@
 //! The runtime shared by members of every kind: configuration, telemetry, health, TLS, listeners and shutdown.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-pub mod about;
 pub mod address;
 pub mod bus;
 pub mod config;
 pub mod conn;
-pub mod descriptors;
 pub mod dial;
-pub mod faces;
-mod flow;
+pub mod fd_limit;
+mod h2_stall;
 pub mod health;
 pub mod http;
+pub mod http_listeners;
 pub mod listen;
-pub mod live_file;
+pub mod member_info;
 pub mod metrics;
+mod parse_errors;
 pub mod password;
 pub mod patterns;
 pub mod program;
 pub mod resolve;
 pub mod serve;
 pub mod shutdown;
-pub mod stall;
 pub mod telemetry;
 pub mod tls;
 pub mod trace;
-mod unreadable;
+pub mod watched_file;
+pub mod write_timeout;

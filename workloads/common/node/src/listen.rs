@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use tokio::net::TcpListener;
 
-use crate::config::Names;
+use crate::config::SettingNames;
 
 /// A listener could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +25,10 @@ pub async fn bind(
     port_field: &str,
 ) -> Result<TcpListener, BindError> {
     let explain = |source: io::Error| {
-        let (port, host) = (Names::of(port_field), Names::of(address_field));
+        let (port, host) = (
+            SettingNames::of(port_field),
+            SettingNames::of(address_field),
+        );
         let why = match source.kind() {
             io::ErrorKind::AddrInUse => format!(
                 "the port is in use; stop the program that has it (`ss -ltnp 'sport = :{}'` names it) or choose another with {port}",
@@ -55,7 +58,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_port_in_use_is_told_with_the_way_out() {
+    async fn port_in_use_error_names_the_fix() {
         let first = bind(
             "client",
             "127.0.0.1:0".parse().unwrap(),
@@ -80,7 +83,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_foreign_address_is_told_with_the_way_out() {
+    async fn non_local_address_error_names_the_fix() {
         // 192.0.2.0/24 is for documentation (RFC 5737): no machine has it.
         let error = bind(
             "client",

@@ -8,26 +8,29 @@ use prometheus::{IntGauge, IntGaugeVec, Opts, Registry, TextEncoder};
 pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error> {
     let registry = Registry::new();
     let build = IntGaugeVec::new(
-        Opts::new("quorate_build_info", "Always 1; the labels give the kind and version"),
+        Opts::new(
+            "quorate_build_info",
+            "Always 1; the labels give the kind and version",
+        ),
         &["kind", "version"],
     )?;
     build.with_label_values(&[kind, version]).set(1);
     registry.register(Box::new(build))?;
-    registry.register(Box::new(Resident::new()?))?;
+    registry.register(Box::new(ResidentMemory::new()?))?;
     Ok(registry)
 }
 
 /// Collects the process's resident memory at each scrape.
-struct Resident(IntGauge);
+struct ResidentMemory(IntGauge);
 
-impl Resident {
+impl ResidentMemory {
     fn new() -> Result<Self, prometheus::Error> {
         let words = "Resident memory of the process, in bytes.";
         IntGauge::new("process_resident_memory_bytes", words).map(Self)
     }
 }
 
-impl Collector for Resident {
+impl Collector for ResidentMemory {
     fn desc(&self) -> Vec<&Desc> {
         self.0.desc()
     }
@@ -54,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_memory_that_the_process_takes_is_told() {
+    fn resident_memory_is_exported() {
         let registry = registry("RaftCluster", "0.1.0").unwrap();
         let taken = || {
             let text = text(&registry).unwrap();
@@ -70,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn the_build_is_told() {
+    fn build_info_is_exported() {
         let text = text(&registry("RaftCluster", "0.1.0").unwrap()).unwrap();
         assert!(
             text.contains(r#"quorate_build_info{kind="RaftCluster",version="0.1.0"} 1"#),

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Serialize, Serializer};
 
 /// Matches subdomains: `*.example.com` matches `a.example.com` and `b.a.example.com`, but not `example.com`.
-const BELOW: &str = "*.";
+const WILDCARD: &str = "*.";
 
 /// A comma-separated list of hosts (`store.example.com,*.shop.example.com`) or origins (`https://panel.example.com`), stored
 /// in lower case.
@@ -37,12 +37,12 @@ impl Serialize for Patterns {
 
 impl Patterns {
     /// Whether any pattern matches `text`, which must be in lower case.
-    pub fn hold(&self, text: &str) -> bool {
-        self.0.iter().any(|pattern| fits(pattern, text))
+    pub fn matches(&self, text: &str) -> bool {
+        self.0.iter().any(|pattern| pattern_matches(pattern, text))
     }
 
     /// Describes the first pattern that is not a valid host.
-    pub fn host_fault(&self) -> Option<String> {
+    pub fn host_error(&self) -> Option<String> {
         let wrong = self.0.iter().find(|pattern| !is_host(pattern))?;
         Some(format!(
             "{wrong} is no host: write a name without port, as store.example.com, or *.example.com for all below it"
@@ -50,7 +50,7 @@ impl Patterns {
     }
 
     /// Describes the first pattern that is not a valid origin.
-    pub fn origin_fault(&self) -> Option<String> {
+    pub fn origin_error(&self) -> Option<String> {
         let wrong = self.0.iter().find(|pattern| !is_origin(pattern))?;
         Some(format!(
             "{wrong} is no origin: write scheme, name and port (unless it is the scheme's own), as https://panel.example.com"
@@ -58,8 +58,8 @@ impl Patterns {
     }
 }
 
-fn fits(pattern: &str, text: &str) -> bool {
-    let Some((before, after)) = pattern.split_once(BELOW) else {
+fn pattern_matches(pattern: &str, text: &str) -> bool {
+    let Some((before, after)) = pattern.split_once(WILDCARD) else {
         return pattern == text;
     };
     let rest = text.strip_prefix(before);
@@ -68,7 +68,7 @@ fn fits(pattern: &str, text: &str) -> bool {
 }
 
 fn is_host(pattern: &str) -> bool {
-    let name = pattern.strip_prefix(BELOW).unwrap_or(pattern);
+    let name = pattern.strip_prefix(WILDCARD).unwrap_or(pattern);
     let sound = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     !name.is_empty() && name.bytes().all(sound)
 }
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_fits_whole_names() {
+    fn patterns_match_whole_labels() {
         let hosts: Patterns = "Store.example, *.shop.example,".parse().unwrap();
         assert_eq!(hosts.to_string(), "store.example,*.shop.example");
         for (host, fits) in [
@@ -100,18 +100,18 @@ mod tests {
             ("ashop.example", false),
             ("a.store.example", false),
         ] {
-            assert_eq!(hosts.hold(host), fits, "{host}");
+            assert_eq!(hosts.matches(host), fits, "{host}");
         }
         let origins: Patterns = "https://*.panel.example:8443".parse().unwrap();
-        assert!(origins.hold("https://a.panel.example:8443"));
-        assert!(!origins.hold("http://a.panel.example:8443"));
+        assert!(origins.matches("https://a.panel.example:8443"));
+        assert!(!origins.matches("http://a.panel.example:8443"));
     }
 
     #[test]
-    fn what_is_none_is_told() {
+    fn invalid_patterns_are_reported() {
         let fault = |text: &str, of: fn(&Patterns) -> Option<String>| of(&text.parse().unwrap());
         for wrong in ["http://a", "a:7070", "a/b", "a.*.b", "*"] {
-            let told = fault(wrong, Patterns::host_fault).unwrap();
+            let told = fault(wrong, Patterns::host_error).unwrap();
             assert!(told.starts_with(wrong), "{told}");
         }
         for wrong in [
@@ -122,12 +122,12 @@ mod tests {
             "https://",
             "null",
         ] {
-            let told = fault(wrong, Patterns::origin_fault).unwrap();
+            let told = fault(wrong, Patterns::origin_error).unwrap();
             assert!(told.starts_with(wrong), "{told}");
         }
-        assert_eq!(fault("a.b,*.c", Patterns::host_fault), None);
+        assert_eq!(fault("a.b,*.c", Patterns::host_error), None);
         assert_eq!(
-            fault("http://a:80,https://*.c", Patterns::origin_fault),
+            fault("http://a:80,https://*.c", Patterns::origin_error),
             None
         );
     }

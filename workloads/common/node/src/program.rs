@@ -10,7 +10,7 @@ const USAGE: u8 = 64;
 const CONFIG: u8 = 78;
 /// Minimum worker threads for programs that read from disk, where a slow read blocks a thread. Other programs get one per
 /// core, since more would only add wakeups.
-const LEAST_THREADS: usize = 4;
+const MIN_THREADS: usize = 4;
 
 /// Loads the settings and calls `run`. `exit_code` maps run-time errors; any other error counts as a startup failure.
 pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
@@ -29,13 +29,13 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
             return ExitCode::from(USAGE);
         }
     };
-    let least = if settings.reads_disk() {
-        LEAST_THREADS
+    let min_threads = if settings.reads_disk() {
+        MIN_THREADS
     } else {
         1
     };
-    let threads =
-        std::thread::available_parallelism().map_or(least, |cores| cores.get().max(least));
+    let threads = std::thread::available_parallelism()
+        .map_or(min_threads, |cores| cores.get().max(min_threads));
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(threads)
         .enable_all()
@@ -46,14 +46,14 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("{}: {}", program.name, told(&error));
+            eprintln!("{}: {}", program.name, format_error(&error));
             ExitCode::from(exit_code(&error).unwrap_or(CONFIG))
         }
     }
 }
 
 /// Formats an error with its causes, skipping those that its message already contains.
-fn told(error: &anyhow::Error) -> String {
+fn format_error(error: &anyhow::Error) -> String {
     let mut text = error.to_string();
     for cause in error.chain().skip(1).map(ToString::to_string) {
         if !text.contains(&cause) {
@@ -70,10 +70,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cause_is_told_once() {
+    fn each_cause_is_printed_once() {
         let error: anyhow::Result<()> = Err(anyhow!("no space")).context("the disk: no space");
-        assert_eq!(told(&error.unwrap_err()), "the disk: no space");
+        assert_eq!(format_error(&error.unwrap_err()), "the disk: no space");
         let error: anyhow::Result<()> = Err(anyhow!("no space")).context("the disk");
-        assert_eq!(told(&error.unwrap_err()), "the disk: no space");
+        assert_eq!(format_error(&error.unwrap_err()), "the disk: no space");
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 /// A name server that does not answer must not hold a reconnect for longer.
-const LOOKUP: Duration = Duration::from_secs(3);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// A hosts file larger than this is a mistake.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
@@ -47,7 +47,7 @@ struct HostsFile {
 #[derive(Debug, Default)]
 struct Hosts {
     stamp: Option<(u64, SystemTime)>,
-    complaint: Option<String>,
+    last_error: Option<String>,
     names: BTreeMap<String, Vec<IpAddr>>,
 }
 
@@ -84,11 +84,12 @@ impl Resolver {
             host: host.to_owned(),
             detail,
         };
-        let found: Vec<_> = tokio::time::timeout(LOOKUP, tokio::net::lookup_host((host, port)))
-            .await
-            .map_err(|_| unknown("DNS did not answer".into()))?
-            .map_err(|error| unknown(error.to_string()))?
-            .collect();
+        let found: Vec<_> =
+            tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((host, port)))
+                .await
+                .map_err(|_| unknown("DNS did not answer".into()))?
+                .map_err(|error| unknown(error.to_string()))?
+                .collect();
         if found.is_empty() {
             Err(unknown("DNS gave no address".into()))
         } else {
@@ -146,16 +147,16 @@ impl Hosts {
             Ok(text) => {
                 *self = Self {
                     stamp,
-                    complaint: None,
+                    last_error: None,
                     names: parse(&text),
                 }
             }
             Err(error) => {
                 let complaint = error.to_string();
-                if self.complaint.as_ref() != Some(&complaint) {
+                if self.last_error.as_ref() != Some(&complaint) {
                     tracing::warn!(file = %path.display(), %error, "hosts-file cannot be read: keeping its previous entries");
                 }
-                self.complaint = Some(complaint);
+                self.last_error = Some(complaint);
             }
         }
     }
@@ -246,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_addresses_are_told() {
+    fn malformed_addresses_are_rejected() {
         for bad in [
             "",
             "host",

@@ -27,39 +27,39 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::conn::{Conn, Demand};
-use crate::flow::Flow;
-use crate::http::admission::Held;
-use crate::http::callers::Callers;
-use crate::http::linger::{linger, pass_over};
+use crate::conn::{ClientAuth, Conn};
+use crate::h2_stall::StallDetector;
+use crate::http::admission::ConnectionUsage;
+use crate::http::linger::{drain_body, linger};
 use crate::http::metrics::HttpMetrics;
-use crate::http::observe::Observed;
-use crate::http::problem::Refusal;
-use crate::stall::Impatient;
+use crate::http::observe::RequestObserver;
+use crate::http::origin_policy::OriginPolicy;
+use crate::http::problem::ApiError;
+use crate::parse_errors::{ParseErrorRewriter, ServiceActivity, TrackedBody};
 use crate::tls::Tls;
-use crate::unreadable::{Answered, Explained, Turn};
+use crate::write_timeout::WriteTimeout;
 
 /// How long a new connection has to send its first request's headers.
-const FIRST_HEAD: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
+const FIRST_HEADER_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
 /// How long a connection has to send each later request's headers. This also closes idle connections, since hyper cannot
 /// distinguish slow headers from none.
-const NEXT_HEAD: Duration = Duration::from_secs(30);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The HTTP/2 keep-alive ping interval.
-const PING: Duration = Duration::from_secs(20);
+const PING_INTERVAL: Duration = Duration::from_secs(20);
 /// A connection is closed if the client reads nothing of a response for this long.
-const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
+const WRITE_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
 /// HTTP/2 header list limit, large enough for fully percent-encoded keys.
 const MAX_HEAD_BYTES: u32 = 128 << 10;
 /// Concurrent streams per HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
 /// Low-memory listeners: the limit on request headers and on the read and send buffers.
-const FRUGAL_BYTES: u32 = 16 << 10;
+const LOW_MEMORY_BUFFER_BYTES: u32 = 16 << 10;
 /// Low-memory listeners: concurrent streams per HTTP/2 connection.
-const FRUGAL_STREAMS: u32 = 8;
+const LOW_MEMORY_MAX_STREAMS: u32 = 8;
 /// Low-memory listeners: the connection's receive window. This is the smallest initial size in HTTP/2.
-const FRUGAL_WINDOW: u32 = 65_535;
+const LOW_MEMORY_WINDOW: u32 = 65_535;
 /// This many connections over the limit get a 503. Further ones are closed without a response.
-pub(crate) const TOLD: usize = 64;
+pub(crate) const MAX_OVERFLOW_CONNECTIONS: usize = 64;
 /// The delay after a failed accept, for example when file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -72,13 +72,13 @@ pub struct Server {
     /// The certificates, if the listener uses TLS.
     pub tls: Option<Arc<Tls>>,
     /// Whether clients need a certificate.
-    pub demand: Demand,
+    pub client_auth: ClientAuth,
     /// The allowed hosts and origins.
-    pub callers: Callers,
+    pub origin_policy: OriginPolicy,
     /// The limit on concurrent connections.
     pub max_connections: usize,
     /// Whether connections use small buffers, which limits request headers to 16 KiB.
-    pub is_frugal: bool,
+    pub is_low_memory: bool,
     /// The routes.
     pub routes: Router,
     /// Counts connections.
@@ -115,26 +115,28 @@ impl ConnectionMetrics {
 }
 
 /// The HTTP/1 and HTTP/2 connection settings.
-fn protocols(is_frugal: bool) -> auto::Builder<TokioExecutor> {
+fn protocols(is_low_memory: bool) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
         .timer(TokioTimer::new())
-        .header_read_timeout(NEXT_HEAD);
+        .header_read_timeout(HEADER_TIMEOUT);
     builder
         .http2()
         .timer(TokioTimer::new())
-        .keep_alive_interval(PING)
+        .keep_alive_interval(PING_INTERVAL)
         .max_header_list_size(MAX_HEAD_BYTES)
         .max_concurrent_streams(MAX_STREAMS);
-    if is_frugal {
-        builder.http1().max_buf_size(FRUGAL_BYTES as usize);
+    if is_low_memory {
+        builder
+            .http1()
+            .max_buf_size(LOW_MEMORY_BUFFER_BYTES as usize);
         builder
             .http2()
-            .max_header_list_size(FRUGAL_BYTES)
-            .max_send_buf_size(FRUGAL_BYTES as usize)
-            .max_concurrent_streams(FRUGAL_STREAMS)
-            .initial_connection_window_size(FRUGAL_WINDOW);
+            .max_header_list_size(LOW_MEMORY_BUFFER_BYTES)
+            .max_send_buf_size(LOW_MEMORY_BUFFER_BYTES as usize)
+            .max_concurrent_streams(LOW_MEMORY_MAX_STREAMS)
+            .initial_connection_window_size(LOW_MEMORY_WINDOW);
     }
     builder
 }
@@ -146,7 +148,7 @@ impl Server {
         self.routes = self.guarded();
         let (within, above) = (
             Arc::new(Semaphore::new(self.max_connections)),
-            Arc::new(Semaphore::new(TOLD)),
+            Arc::new(Semaphore::new(MAX_OVERFLOW_CONNECTIONS)),
         );
         let full = Router::new().fallback(refuse(self.max_connections));
         let connections = GracefulShutdown::new();
@@ -181,13 +183,13 @@ impl Server {
     /// Wraps the routes in the shared middleware. Rejected requests are counted too, and their bodies are drained.
     fn guarded(&mut self) -> Router {
         let guard = Arc::new(Guard {
-            callers: std::mem::take(&mut self.callers),
-            observed: Observed {
+            origin_policy: std::mem::take(&mut self.origin_policy),
+            observer: RequestObserver {
                 listener: self.name,
                 metrics: self.requests.clone(),
             },
         });
-        std::mem::take(&mut self.routes).layer(from_fn_with_state(guard, answer))
+        std::mem::take(&mut self.routes).layer(from_fn_with_state(guard, guard_request))
     }
 
     /// Serves one connection in its own task, so that a slow handshake blocks no other.
@@ -199,32 +201,36 @@ impl Server {
         routes: Router,
         all: &GracefulShutdown,
     ) {
-        let (tls, demand, name, watcher) =
-            (self.tls.clone(), self.demand, self.name, all.watcher());
+        let (tls, client_auth, name, watcher) =
+            (self.tls.clone(), self.client_auth, self.name, all.watcher());
         let (open, refused) = (
             self.connections.open.with_label_values(&[name]),
             self.connections.refused.clone(),
         );
-        let is_frugal = self.is_frugal;
+        let is_low_memory = self.is_low_memory;
         tokio::spawn(async move {
             let _permit = permit;
             // Responses are small and the client waits for each.
             let _ = stream.set_nodelay(true);
-            let conn = match Conn::accept(stream, tls.as_ref(), demand).await {
+            let conn = match Conn::accept(stream, tls.as_ref(), client_auth).await {
                 Ok(conn) => conn,
                 Err(error) => {
                     refused.with_label_values(&[name, "tls"]).inc();
-                    tracing::info!(listener = name, %from, %error, hint = hint(demand), "a TLS handshake failed");
+                    tracing::info!(listener = name, %from, %error, hint = hint(client_auth), "a TLS handshake failed");
                     return;
                 }
             };
             open.inc();
-            let builder = protocols(is_frugal);
-            let (asked, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
+            let builder = protocols(is_low_memory);
+            let (has_request, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
             let routes = TowerToHyperService::new(routes);
-            let (turn, held, flow) = (Turn::default(), Held::default(), Flow::default());
+            let (turn, held, flow) = (
+                ServiceActivity::default(),
+                ConnectionUsage::default(),
+                StallDetector::default(),
+            );
             let service = service_fn(|mut request: http::Request<Incoming>| {
-                asked.store(true, Ordering::Relaxed);
+                has_request.store(true, Ordering::Relaxed);
                 request.extensions_mut().insert(held.clone());
                 let flow = (request.version() == Version::HTTP_2).then(|| flow.clone());
                 has_streams.store(flow.is_some(), Ordering::Relaxed);
@@ -238,22 +244,25 @@ impl Server {
                     if has_no_length.contains(&answer.status()) {
                         answer.headers_mut().remove(header::CONTENT_LENGTH);
                     }
-                    Ok::<_, Infallible>(answer.map(|body| Answered::new(body, answering, sending)))
+                    Ok::<_, Infallible>(
+                        answer.map(|body| TrackedBody::new(body, answering, sending)),
+                    )
                 }
             });
-            let conn = Explained::new(Impatient::new(conn, STALL), turn.clone());
+            let conn =
+                ParseErrorRewriter::new(WriteTimeout::new(conn, WRITE_TIMEOUT), turn.clone());
             let served = builder.serve_connection(TokioIo::new(conn), service);
             let served = pin!(async {
                 tokio::select! {
                     ended = watcher.watch(served) => ended,
-                    () = flow.stalled(STALL) => Err(std::io::Error::from(ErrorKind::TimedOut).into()),
+                    () = flow.stalled(WRITE_TIMEOUT) => Err(std::io::Error::from(ErrorKind::TimedOut).into()),
                 }
             });
-            let mut served = after_its_streams(served, &has_streams);
+            let mut served = yield_to_streams(served, &has_streams);
             // hyper-util has no timeout for the bytes that distinguish HTTP/1 from HTTP/2.
-            let ended = match timeout(FIRST_HEAD, &mut served).await {
+            let ended = match timeout(FIRST_HEADER_TIMEOUT, &mut served).await {
                 Ok(ended) => ended,
-                Err(_) if asked.load(Ordering::Relaxed) => served.await,
+                Err(_) if has_request.load(Ordering::Relaxed) => served.await,
                 Err(late) => Err(late.into()),
             };
             if let Err(error) = ended {
@@ -266,14 +275,14 @@ impl Server {
 
 /// Makes an HTTP/2 connection yield before each poll, to batch writes. Each stream is a task, and tokio runs a woken task
 /// right after its waker (the LIFO slot), so every response would otherwise get its own write.
-fn after_its_streams<F: Future>(
+fn yield_to_streams<F: Future>(
     mut connection: Pin<&mut F>,
     has_streams: &AtomicBool,
 ) -> impl Future<Output = F::Output> + Unpin {
-    let mut gives_way = false;
+    let mut should_yield = false;
     poll_fn(move |cx| {
-        gives_way = !gives_way && has_streams.load(Ordering::Relaxed);
-        if gives_way {
+        should_yield = !should_yield && has_streams.load(Ordering::Relaxed);
+        if should_yield {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
@@ -283,19 +292,22 @@ fn after_its_streams<F: Future>(
 
 /// The state of the shared middleware.
 struct Guard {
-    callers: Callers,
-    observed: Observed,
+    origin_policy: OriginPolicy,
+    observer: RequestObserver,
 }
 
 /// The shared middleware. It is one function because each axum layer clones the layers below it for every request.
-async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
-    let Guard { callers, observed } = &*guard;
+async fn guard_request(State(guard): State<Arc<Guard>>, request: Request, next: Next) -> Response {
+    let Guard {
+        origin_policy: callers,
+        observer: observed,
+    } = &*guard;
     let answer = |request: Request| async move {
-        let refusal = callers.refuse(&request);
+        let refusal = callers.rejection(&request);
         match refusal {
             None => linger(request, next).await,
             Some(refusal) => {
-                pass_over(request).await;
+                drain_body(request).await;
                 refusal
             }
         }
@@ -304,10 +316,10 @@ async fn answer(State(guard): State<Arc<Guard>>, request: Request, next: Next) -
 }
 
 /// The likely cause of a failed handshake.
-fn hint(demand: Demand) -> &'static str {
-    match demand {
-        Demand::Nothing => "this listener speaks TLS; the client must trust ca.crt of tls-dir",
-        Demand::Certificate => {
+fn hint(client_auth: ClientAuth) -> &'static str {
+    match client_auth {
+        ClientAuth::Disabled => "this listener speaks TLS; the client must trust ca.crt of tls-dir",
+        ClientAuth::Required => {
             "clients of this listener must show a certificate of the authority in ca.crt of tls-dir"
         }
     }
@@ -319,7 +331,7 @@ fn refuse(limit: usize) -> axum::routing::MethodRouter {
         let detail = format!(
             "This member already has {limit} connections. Close some, use another member, or raise max-connections (and its limit of open files)."
         );
-        let refusal = Refusal::new(
+        let refusal = ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "too-many-connections",
             "Too many connections",

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_is_judged_when_it_is_read() {
+    fn filter_is_validated_when_parsed() {
         assert!("info,quorate_group=debug".parse::<LogFilter>().is_ok());
         assert!("info,quorate_group=loud".parse::<LogFilter>().is_err());
     }

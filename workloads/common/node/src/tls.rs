@@ -20,7 +20,7 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig};
 
 /// How often [`Tls::watch`] looks at the files.
-const POLL: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const CERTIFICATE: &str = "tls.crt";
 const KEY: &str = "tls.key";
 const AUTHORITY: &str = "ca.crt";
@@ -40,7 +40,7 @@ pub enum TlsError {
     },
     /// The files' contents are invalid.
     #[error("tls-dir: {dir}: {fault}")]
-    Useless {
+    Invalid {
         /// The folder.
         dir: PathBuf,
         /// The cause.
@@ -59,7 +59,7 @@ pub struct Tls {
     names: Vec<String>,
     current: RwLock<Configs>,
     seen: Mutex<Stamps>,
-    complaint: Mutex<Option<String>>,
+    reload_error: Mutex<Option<String>>,
 }
 
 /// The rustls configurations built from the latest valid files.
@@ -82,7 +82,7 @@ pub fn open(dir: Option<&Path>, names: &[&str]) -> Result<Option<Arc<Tls>>, TlsE
         );
         return Ok(None);
     };
-    let tls = Arc::new(Tls::of_member(dir, names)?);
+    let tls = Arc::new(Tls::load_for_names(dir, names)?);
     tokio::spawn(Arc::clone(&tls).watch());
     Ok(Some(tls))
 }
@@ -93,14 +93,14 @@ impl Tls {
     /// # Errors
     /// A file is missing or malformed, key and certificate do not fit, or peers would refuse the certificate.
     pub fn load(dir: impl Into<PathBuf>) -> Result<Self, TlsError> {
-        Self::of_member(dir, &[])
+        Self::load_for_names(dir, &[])
     }
 
     /// Loads certificates that must cover `names`.
     ///
     /// # Errors
     /// As [`Tls::load`], and where the certificate lacks a name.
-    pub fn of_member(dir: impl Into<PathBuf>, names: &[&str]) -> Result<Self, TlsError> {
+    pub fn load_for_names(dir: impl Into<PathBuf>, names: &[&str]) -> Result<Self, TlsError> {
         let dir = dir.into();
         let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
         // Stamps first: a change while reading is then seen by the next poll.
@@ -111,7 +111,7 @@ impl Tls {
             names,
             current,
             seen: Mutex::new(seen),
-            complaint: Mutex::default(),
+            reload_error: Mutex::default(),
         })
     }
 
@@ -122,16 +122,17 @@ impl Tls {
             message,
         };
         let (credentials, now) = (self.configs().credentials, Timestamp::now());
-        let complaint = self.complaint.lock();
-        let complaint = complaint.unwrap_or_else(PoisonError::into_inner).clone();
+        let reload_error = self.reload_error.lock();
+        let reload_error = reload_error.unwrap_or_else(PoisonError::into_inner).clone();
         if let Some(how) = credentials.out_of_time(now) {
-            let next = complaint.unwrap_or_else(|| "put a renewed one into the Secret".to_owned());
+            let next =
+                reload_error.unwrap_or_else(|| "put a renewed one into the Secret".to_owned());
             let words = format!(
                 "the certificate in use {how}, so peers and clients reject this member: {next}"
             );
             return Some(told(EXPIRED_CERTIFICATES, words));
         }
-        let refused = complaint.map(|why| {
+        let refused = reload_error.map(|why| {
             format!("{why}; the certificates before these stay in use, but a restart would fail")
         });
         let message = refused.or_else(|| credentials.ends_soon(now))?;
@@ -177,7 +178,7 @@ impl Tls {
     /// Polls the files every two seconds, forever. Run it as its own task.
     pub async fn watch(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             let tls = Arc::clone(&self);
             let Ok(result) = tokio::task::spawn_blocking(move || tls.reload_if_changed()).await
             else {
@@ -186,16 +187,16 @@ impl Tls {
             if matches!(result, Ok(true)) {
                 tracing::info!(dir = %self.dir.display(), "certificates changed: new handshakes use them");
             }
-            let complaint = result.err().map(|error| error.to_string());
+            let reload_error = result.err().map(|error| error.to_string());
             let mut told = self
-                .complaint
+                .reload_error
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            if let Some(error) = complaint.as_ref().filter(|_| *told != complaint) {
+            if let Some(error) = reload_error.as_ref().filter(|_| *told != reload_error) {
                 // A half-written set is normal during rotation: log once, and retry at every poll.
                 tracing::warn!(%error, "changed certificates cannot be used; the old ones stay in use");
             }
-            *told = complaint;
+            *told = reload_error;
         }
     }
 
@@ -221,7 +222,7 @@ fn read(dir: &Path, names: &[String]) -> Result<Configs, TlsError> {
         fs::read(&file).map_err(|source| TlsError::Read { file, source })
     };
     let (certificate, key, authority) = (file(CERTIFICATE)?, file(KEY)?, file(AUTHORITY)?);
-    let useless = |fault| TlsError::Useless {
+    let invalid = |fault| TlsError::Invalid {
         dir: dir.to_owned(),
         fault,
     };
@@ -230,9 +231,9 @@ fn read(dir: &Path, names: &[String]) -> Result<Configs, TlsError> {
         key: &key,
         authority: &authority,
     });
-    let credentials = credentials.map_err(useless)?;
+    let credentials = credentials.map_err(invalid)?;
     let good = credentials.check(names, Timestamp::now());
-    good.map_err(useless)?;
+    good.map_err(invalid)?;
     configs(credentials)
 }
 
@@ -270,12 +271,12 @@ fn configs(credentials: Credentials) -> Result<Configs, TlsError> {
 }
 
 /// Collects the certificates' remaining validity at each scrape.
-struct Remaining {
+struct ExpiryCollector {
     tls: Arc<Tls>,
     gauge: IntGauge,
 }
 
-impl Collector for Remaining {
+impl Collector for ExpiryCollector {
     fn desc(&self) -> Vec<&Desc> {
         self.gauge.desc()
     }
@@ -287,13 +288,16 @@ impl Collector for Remaining {
 }
 
 /// Registers `quorate_certificate_remaining_seconds`.
-pub(crate) fn measure(tls: &Arc<Tls>, registry: &Registry) -> Result<(), prometheus::Error> {
+pub(crate) fn register_expiry_metric(
+    tls: &Arc<Tls>,
+    registry: &Registry,
+) -> Result<(), prometheus::Error> {
     let gauge = IntGauge::new(
         "quorate_certificate_remaining_seconds",
         "Seconds until the certificate in use expires; negative after expiry",
     )?;
     let tls = Arc::clone(tls);
-    registry.register(Box::new(Remaining { tls, gauge }))
+    registry.register(Box::new(ExpiryCollector { tls, gauge }))
 }
 
 #[cfg(test)]

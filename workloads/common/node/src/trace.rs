@@ -111,7 +111,7 @@ mod tests {
     const EXAMPLE: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
     #[test]
-    fn headers_and_bytes_go_there_and_back() {
+    fn header_and_bytes_round_trip() {
         let trace = TraceContext::from_traceparent(EXAMPLE).unwrap();
         assert_eq!(trace.to_string(), EXAMPLE);
         assert_eq!(TraceContext::from_bytes(&trace.to_bytes()), Some(trace));

@@ -36,7 +36,7 @@ impl Configurations {
             .unwrap_or_else(|| unreachable!("the committed configuration is never dropped"))
     }
 
-    pub(crate) fn in_force(&self) -> &Configuration {
+    pub(crate) fn current(&self) -> &Configuration {
         &self.latest().1
     }
 
@@ -55,7 +55,7 @@ impl Configurations {
     /// Rolls back the configurations at or after index `from`.
     pub(crate) fn truncate(&mut self, from: Index) {
         if planted!(ConfigurationNotRolledBack) {
-            let in_force = self.in_force().clone();
+            let in_force = self.current().clone();
             self.history.retain(|(index, _)| *index < from);
             if let Some(last) = self.history.last_mut() {
                 last.1 = in_force;
@@ -72,7 +72,7 @@ impl Configurations {
     /// Whether the member is a voter in any configuration that may end up as the last committed one. A member removed by
     /// an uncommitted configuration still campaigns: it may be the only one that can replicate that entry, while the others
     /// keep refusing each other's votes (thesis, section 4.2.2). Its own vote does not count then.
-    pub(crate) fn may_stand(&self, id: MemberId) -> bool {
+    pub(crate) fn may_campaign(&self, id: MemberId) -> bool {
         self.history
             .iter()
             .any(|(_, configuration)| configuration.is_voter(id))
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_brings_the_earlier_configuration_back() {
+    fn truncation_restores_the_previous_configuration() {
         let log = Log::new(Position::default());
         let mut configurations = Configurations::restore(2, configuration(&[1], &[]), 2, &log);
         configurations.push(5, configuration(&[1], &[2]));
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(configurations.index(), 5);
         configurations.truncate(3);
         assert_eq!(
-            (configurations.index(), configurations.in_force()),
+            (configurations.index(), configurations.current()),
             (2, &configuration(&[1], &[]))
         );
     }

@@ -16,11 +16,11 @@ pub(crate) struct Disk {
     /// Writes in flight, each with the index up to which it makes the log durable. Truncation lowers that index.
     /// Otherwise a late completion for an old entry would mark its replacement as durable (the ABA race of asynchronous
     /// appends, etcd `async_storage_writes_append_aba_race.txt`).
-    under_way: VecDeque<(WriteId, Index)>,
+    in_flight: VecDeque<(WriteId, Index)>,
     /// The log is durable up to here.
     durable: Index,
     /// Entries up to here were submitted in a write.
-    handed: Index,
+    submitted: Index,
     /// The vote is newer than the last write.
     vote_changed: bool,
     /// The write that holds the current vote.
@@ -35,9 +35,9 @@ impl Disk {
         Self {
             issued: 0,
             done: 0,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             durable,
-            handed: durable,
+            submitted: durable,
             vote_changed: false,
             vote_write: 0,
             reset: None,
@@ -49,8 +49,8 @@ impl Disk {
     }
 
     /// The last index submitted to the disk.
-    pub(crate) fn handed(&self) -> Index {
-        self.handed
+    pub(crate) fn submitted(&self) -> Index {
+        self.submitted
     }
 
     pub(crate) fn vote_changed(&mut self) {
@@ -63,12 +63,12 @@ impl Disk {
 
     /// Records that the log was truncated after `last`. Earlier writes no longer count beyond it.
     pub(crate) fn truncated(&mut self, last: Index) {
-        self.handed = self.handed.min(last);
+        self.submitted = self.submitted.min(last);
         self.durable = self.durable.min(last);
         if planted!(WrittenCountsOverwritten) {
             return;
         }
-        for (_, up_to) in &mut self.under_way {
+        for (_, up_to) in &mut self.in_flight {
             *up_to = (*up_to).min(last);
         }
     }
@@ -79,7 +79,7 @@ impl Disk {
             self.truncated(start.index);
         }
         self.durable = self.durable.max(start.index);
-        self.handed = self.handed.max(start.index);
+        self.submitted = self.submitted.max(start.index);
         let drop_suffix =
             start.drop_suffix || self.reset.is_some_and(|earlier| earlier.drop_suffix);
         self.reset = Some(LogStart {
@@ -90,7 +90,7 @@ impl Disk {
 
     /// Collects all changes since the last write into one write.
     pub(crate) fn take(&mut self, vote: Vote, log: &Log) -> Option<Write> {
-        let entries = log.slice(self.handed + 1, log.last_index(), usize::MAX);
+        let entries = log.slice(self.submitted + 1, log.last_index(), usize::MAX);
         if entries.is_empty() && !self.vote_changed && self.reset.is_none() {
             return None;
         }
@@ -100,8 +100,8 @@ impl Disk {
             self.vote_write = self.issued;
             Vote { voted_for, ..vote }
         });
-        self.handed = log.last_index();
-        self.under_way.push_back((self.issued, self.handed));
+        self.submitted = log.last_index();
+        self.in_flight.push_back((self.issued, self.submitted));
         Some(Write {
             id: self.issued,
             vote,
@@ -117,14 +117,14 @@ impl Disk {
             "write {id} was reported durable, but only {} were asked for",
             self.issued
         );
-        while let Some((_, up_to)) = self.under_way.pop_front_if(|(write, _)| *write <= id) {
+        while let Some((_, up_to)) = self.in_flight.pop_front_if(|(write, _)| *write <= id) {
             self.durable = self.durable.max(up_to);
         }
         self.done = self.done.max(id);
     }
 
     /// The latest write, if it is not yet durable. A message that depends on all writes so far waits for it.
-    pub(crate) fn all(&self) -> Option<WriteId> {
+    pub(crate) fn last_pending_write(&self) -> Option<WriteId> {
         (self.done < self.issued).then_some(self.issued)
     }
 }
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_report_does_not_vouch_for_what_replaced_the_entry() {
+    fn late_completion_does_not_cover_an_overwritten_entry() {
         let (mut log, mut disk) = (Log::new(Position::default()), Disk::new(0));
         push(&mut log, 1);
         push(&mut log, 1);
@@ -161,11 +161,11 @@ mod tests {
         );
         disk.written(second.id);
         assert_eq!(disk.durable(), 2);
-        assert_eq!(disk.all(), None);
+        assert_eq!(disk.last_pending_write(), None);
     }
 
     #[test]
-    fn the_vote_rests_on_the_write_that_holds_it() {
+    fn vote_is_durable_when_its_write_completes() {
         let (log, mut disk) = (Log::new(Position::default()), Disk::new(0));
         assert!(disk.vote_is_durable());
         disk.vote_changed();
@@ -187,7 +187,7 @@ mod tests {
             })
         );
         assert!(!disk.vote_is_durable());
-        assert_eq!(disk.all(), Some(1));
+        assert_eq!(disk.last_pending_write(), Some(1));
         disk.written(1);
         assert!(disk.vote_is_durable());
         assert!(disk.take(Vote::default(), &log).is_none());
@@ -195,7 +195,7 @@ mod tests {
 
     /// An installed snapshot is acknowledged before the log's new start is on the disk.
     #[test]
-    fn a_log_is_durable_up_to_where_it_begins() {
+    fn log_is_durable_up_to_its_start() {
         let mut disk = Disk::new(3);
         for drop_suffix in [false, true] {
             let index = disk.durable() + 5;
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn two_resets_in_one_round_drop_what_either_drops() {
+    fn two_resets_in_one_round_are_merged() {
         let (mut log, mut disk) = (Log::new(Position::default()), Disk::new(0));
         disk.reset(LogStart {
             index: 10,

@@ -2,7 +2,7 @@
 //! and 5.4.1; thesis, sections 4.2.3, 6.2 and 9.6).
 
 use crate::planted::planted;
-use crate::quorum::Outcome;
+use crate::quorum::VoteResult;
 use crate::state::{Gate, Leader, Raft, RoleState, Votes};
 use crate::status::{Ignored, Role};
 use crate::types::*;
@@ -14,18 +14,18 @@ pub(crate) struct VoteRequest {
 }
 
 /// How many election timeouts a degraded member skips. By then every other member has timed out at least once.
-const LEFT_TO_OTHERS: u32 = 2;
+const MAX_DEFERRED_CAMPAIGNS: u32 = 2;
 
 impl Raft {
     /// Draws a new randomized election timeout (paper, section 5.2).
-    pub(crate) fn arm_election(&mut self) {
+    pub(crate) fn reset_election_timer(&mut self) {
         let base = self.config.election_timeout;
         let spread = u64::try_from(base.as_nanos()).unwrap_or(u64::MAX).max(1);
         self.election_deadline = self.now + base + Now::from_nanos(self.rng.u64(0..spread));
     }
 
     /// Whether this member leads or heard the leader within an election timeout. If so, it ignores vote requests.
-    pub(crate) fn hears_leader(&self) -> bool {
+    pub(crate) fn in_leader_lease(&self) -> bool {
         match self.role {
             RoleState::Leader(_) => true,
             _ => {
@@ -36,34 +36,35 @@ impl Raft {
 
     /// Starts a pre-vote, if allowed, after no leader was heard for a whole timeout.
     pub(crate) fn on_election_timeout(&mut self) {
-        self.arm_election();
+        self.reset_election_timer();
         self.set_leader(None);
-        if self.leaves_to_others() {
+        if self.try_defer_campaign() {
             self.role = RoleState::Follower;
-        } else if self.configurations.may_stand(self.config.id) {
-            self.ask_whether_electable();
+        } else if self.configurations.may_campaign(self.config.id) {
+            self.start_pre_vote();
         } else {
             self.role = RoleState::Follower;
         }
     }
 
     /// Whether to skip this campaign in favour of healthier members. Bounded, because a degraded leader is better than none.
-    fn leaves_to_others(&mut self) -> bool {
-        let leaves =
-            self.stands_last && !self.is_single_voter() && self.left_to_others < LEFT_TO_OTHERS;
-        self.left_to_others += u32::from(leaves);
-        leaves
+    fn try_defer_campaign(&mut self) -> bool {
+        let defer = self.defers_campaign
+            && !self.is_single_voter()
+            && self.deferred_campaigns < MAX_DEFERRED_CAMPAIGNS;
+        self.deferred_campaigns += u32::from(defer);
+        defer
     }
 
     /// Starts a pre-vote. The term does not change, so a partitioned, lagging or removed member disrupts nobody.
-    fn ask_whether_electable(&mut self) {
+    fn start_pre_vote(&mut self) {
         self.role = RoleState::PreCandidate(Votes::from([(self.config.id, true)]));
-        self.ask_for_votes(self.vote.term + 1, true, false);
+        self.request_votes(self.vote.term + 1, true, false);
         self.count_votes();
     }
 
     /// Becomes a candidate in a new term. `transfer` is true if the leader sent `TimeoutNow`.
-    pub(crate) fn stand(&mut self, transfer: bool) {
+    pub(crate) fn campaign(&mut self, transfer: bool) {
         self.vote = Vote {
             term: self.vote.term + 1,
             voted_for: Some(self.config.id),
@@ -71,20 +72,20 @@ impl Raft {
         self.disk.vote_changed();
         self.role = RoleState::Candidate(Votes::new());
         self.ack = None;
-        self.echoed = 0;
+        self.acked_round = 0;
         self.set_leader(None);
-        self.arm_election();
-        self.ask_for_votes(self.vote.term, false, transfer);
+        self.reset_election_timer();
+        self.request_votes(self.vote.term, false, transfer);
     }
 
-    fn ask_for_votes(&mut self, term: Term, pre: bool, transfer: bool) {
+    fn request_votes(&mut self, term: Term, pre: bool, transfer: bool) {
         let last = self.log.last();
         // A real request needs the log and vote to be durable. Otherwise, after a crash, this member could campaign in
         // the same term with a shorter log and win with votes that were granted to the longer one.
         let gate = if pre { Gate::None } else { Gate::AllWritten };
         let me = self.config.id;
         let others: Vec<MemberId> = {
-            let configuration = self.configurations.in_force();
+            let configuration = self.configurations.current();
             configuration
                 .voters
                 .union(&configuration.outgoing)
@@ -107,13 +108,13 @@ impl Raft {
     pub(crate) fn count_votes(&mut self) {
         let me = self.config.id;
         let own_is_durable = self.disk.vote_is_durable();
-        let configuration = self.configurations.in_force();
+        let configuration = self.configurations.current();
         match &self.role {
             RoleState::PreCandidate(votes) => {
                 match configuration.tally(|id| votes.get(&id).copied()) {
-                    Outcome::Won => self.stand(false),
-                    Outcome::Lost => self.role = RoleState::Follower,
-                    Outcome::Open => {}
+                    VoteResult::Won => self.campaign(false),
+                    VoteResult::Lost => self.role = RoleState::Follower,
+                    VoteResult::Pending => {}
                 }
             }
             // A candidate's own vote counts only once it is durable, like any other.
@@ -126,9 +127,9 @@ impl Raft {
                     }
                 };
                 match configuration.tally(vote) {
-                    Outcome::Won => self.become_leader(),
-                    Outcome::Lost => self.role = RoleState::Follower,
-                    Outcome::Open => {}
+                    VoteResult::Won => self.become_leader(),
+                    VoteResult::Lost => self.role = RoleState::Follower,
+                    VoteResult::Pending => {}
                 }
             }
             RoleState::Follower | RoleState::Leader(_) => {}
@@ -146,13 +147,13 @@ impl Raft {
         self.role = RoleState::Leader(Box::new(Leader::new(
             first,
             self.now + self.config.heartbeat_interval,
-            self.led_before(),
+            self.inherited_leader_time(),
         )));
         self.set_leader(Some(self.config.id));
         self.sync_members();
         if let RoleState::Leader(leader) = &mut self.role {
             for progress in leader.progress.values_mut() {
-                progress.heard = Some(self.now);
+                progress.last_heard = Some(self.now);
             }
         }
         // The no-op entry commits the entries of earlier terms and establishes the commit index (paper, sections 5.4.2 and 8).
@@ -171,11 +172,11 @@ impl Raft {
             };
             self.disk.vote_changed();
             self.ack = None;
-            self.echoed = 0;
+            self.acked_round = 0;
         }
         let before = std::mem::replace(&mut self.role, RoleState::Follower);
         if !matches!(before, RoleState::Follower) {
-            self.arm_election();
+            self.reset_election_timer();
         }
         self.set_leader(leader);
         if let RoleState::Leader(leader) = before {
@@ -190,22 +191,22 @@ impl Raft {
         }
         self.leader = leader;
         self.refuse_forwarded_reads();
-        self.transfer_sees_leader();
+        self.end_transfer_on_new_leader();
     }
 
     pub(crate) fn on_request_vote(&mut self, from: MemberId, term: Term, request: &VoteRequest) {
         let VoteRequest { pre, last } = *request;
-        if pre && self.hears_leader() {
+        if pre && self.in_leader_lease() {
             return self.ignore(Ignored::LeaderHeard);
         }
-        if planted!(WaitsForWhoeverAsks) {
-            self.arm_election();
+        if planted!(VoteRequestResetsTimer) {
+            self.reset_election_timer();
         }
         // Membership is not checked. The request may arrive before the entry that makes this member, or the candidate,
         // a voter (thesis, section 4.2.2).
         let free = self.vote.voted_for.is_none() && self.leader.is_none();
         let may = (pre && term > self.vote.term) || self.vote.voted_for == Some(from) || free;
-        if !may || !self.log.is_at_most(last) {
+        if !may || !self.log.is_up_to_date(last) {
             return self.send_message(
                 from,
                 self.vote_reply(self.vote.term, pre, false),
@@ -220,7 +221,7 @@ impl Raft {
             self.disk.vote_changed();
         }
         self.role = RoleState::Follower;
-        self.arm_election();
+        self.reset_election_timer();
         let durable = self.disk.vote_is_durable() || planted!(VoteBeforeSync);
         let gate = if durable {
             Gate::None
@@ -238,8 +239,8 @@ impl Raft {
     }
 
     pub(crate) fn on_vote_reply(&mut self, from: MemberId, term: Term, pre: bool, granted: bool) {
-        let asked_in = self.vote.term + u64::from(pre && granted);
-        if term != asked_in {
+        let request_term = self.vote.term + u64::from(pre && granted);
+        if term != request_term {
             return self.ignore(Ignored::Stale);
         }
         let votes = match &mut self.role {
@@ -254,7 +255,10 @@ impl Raft {
     /// Check quorum: a leader steps down if no quorum responded within an election timeout, so that clients can move to
     /// another member (thesis, section 6.2).
     pub(crate) fn check_quorum(&mut self) {
-        let heard = self.configurations.in_force().reached(|id| self.heard(id));
+        let heard = self
+            .configurations
+            .current()
+            .quorum_value(|id| self.last_heard(id));
         let alive = heard
             .flatten()
             .is_some_and(|heard| self.now < heard + self.config.election_timeout);

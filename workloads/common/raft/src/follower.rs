@@ -2,7 +2,7 @@
 
 use crate::io::{Effect, LogStart};
 use crate::planted::planted;
-use crate::state::{Ack, Gate, LIMIT, Raft, RoleState};
+use crate::state::{Ack, Gate, MAX_INDEX_OR_TERM, Raft, RoleState};
 use crate::status::Ignored;
 use crate::types::*;
 
@@ -44,13 +44,13 @@ impl Raft {
             self.become_follower(self.vote.term, Some(from));
         }
         self.leader_heard = self.now;
-        self.left_to_others = 0;
-        self.count_leader(from);
-        self.arm_election();
+        self.deferred_campaigns = 0;
+        self.clock_on_append(from);
+        self.reset_election_timer();
         let (commit, round, is_heartbeat) =
             (append.commit, append.round, append.entries.is_empty());
         let acknowledged = append.acknowledged;
-        match self.take_in(append) {
+        match self.try_append(append) {
             Ok(matched) => {
                 self.set_commit(self.commit.max(commit.min(matched)));
                 // A heartbeat is acknowledged at once with the durable index. Entries that are still being written have
@@ -64,7 +64,7 @@ impl Raft {
             }
             // Acknowledged entries were durable and cannot change within a term (log matching), so the disk lost them.
             Err(Some(conflict)) if conflict.rejected <= acknowledged => {
-                self.out.push(Effect::Forgot {
+                self.out.push(Effect::LostAckedEntry {
                     index: conflict.rejected,
                 });
             }
@@ -83,7 +83,7 @@ impl Raft {
 
     /// Appends the leader's entries, truncating a conflicting suffix. Returns the match index or the conflict. `Err(None)`
     /// means that the append would overwrite committed entries, which a correct leader never does.
-    fn take_in(&mut self, append: Append) -> Result<Index, Option<Conflict>> {
+    fn try_append(&mut self, append: Append) -> Result<Index, Option<Conflict>> {
         let Append {
             prev, mut entries, ..
         } = append;
@@ -125,7 +125,7 @@ impl Raft {
             if let Payload::Configuration(configuration) = &entry.payload {
                 self.configurations.push(entry.index, configuration.clone());
             }
-            self.count_from(&entry.payload);
+            self.clock_on_entry(&entry.payload);
             self.log.push(entry);
         }
         Ok(last)
@@ -147,7 +147,7 @@ impl Raft {
     fn conflict(&self, prev: Position) -> Conflict {
         let hint_index = self
             .log
-            .highest_at_most(prev.index.saturating_sub(1), prev.term);
+            .find_conflict_by_term(prev.index.saturating_sub(1), prev.term);
         let hint_term = self.log.term(hint_index).unwrap_or(0);
         Conflict {
             rejected: prev.index,
@@ -186,8 +186,8 @@ impl Raft {
         else {
             return;
         };
-        let news = round > self.echoed;
-        self.echoed = self.echoed.max(round);
+        let is_new_round = round > self.acked_round;
+        self.acked_round = self.acked_round.max(round);
         let (durable, vote_is_durable) = (self.disk.durable(), self.disk.vote_is_durable());
         let reply = |matched| Body::AppendReply {
             result: Ok(matched),
@@ -205,7 +205,7 @@ impl Raft {
             );
         }
         // A slow disk delays only the match index. Heartbeat and ReadIndex responses go out at once.
-        if (prompt || news) && vote_is_durable {
+        if (prompt || is_new_round) && vote_is_durable {
             self.send_message(
                 to,
                 Message {
@@ -228,8 +228,8 @@ impl Raft {
     /// Whether a snapshot is ahead of the applied state and consistent with the committed log. Check this before
     /// accepting an offer and again before installing.
     pub fn wants_snapshot(&self, snapshot: &SnapshotMeta) -> bool {
-        let can_be = (1..=LIMIT).contains(&snapshot.term)
-            && snapshot.index <= LIMIT
+        let can_be = (1..=MAX_INDEX_OR_TERM).contains(&snapshot.term)
+            && snapshot.index <= MAX_INDEX_OR_TERM
             && snapshot.configuration_index <= snapshot.index;
         let agrees = self.log.term(snapshot.index) == Some(snapshot.term);
         can_be && snapshot.index > self.applied && (agrees || snapshot.index > self.commit)
@@ -268,11 +268,11 @@ impl Raft {
             self.configurations.forget_log();
             self.ack = None;
         }
-        self.count_anew();
+        self.reset_leader_clock();
         self.disk.reset(reset);
         self.configurations.installed(snapshot);
         self.applied = snapshot.index;
-        self.handed_out = self.handed_out.max(snapshot.index);
+        self.applying = self.applying.max(snapshot.index);
         self.set_commit(self.commit.max(snapshot.index));
         self.sync_members();
     }

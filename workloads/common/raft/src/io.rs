@@ -64,7 +64,7 @@ pub enum Input {
     /// The transport lost its connection to a member, or messages to it: probe instead of pipelining.
     Unreachable(MemberId),
     /// Whether this member is degraded. If so, it campaigns only after the others have had time to.
-    StandLast(bool),
+    DeferCampaign(bool),
 }
 
 /// A membership change.
@@ -127,7 +127,7 @@ pub enum Effect {
         /// The caller's request id.
         ticket: Ticket,
         /// The result.
-        handover: Handover,
+        outcome: TransferOutcome,
     },
     /// A follower needs compacted entries. Send it a snapshot at or beyond `at_least`, then report
     /// [`Input::SnapshotDone`].
@@ -138,7 +138,7 @@ pub enum Effect {
         at_least: Index,
     },
     /// The disk lost an entry that this member acknowledged to the current leader. The member must stop taking part.
-    Forgot {
+    LostAckedEntry {
         /// The index at which the logs should match but do not.
         index: Index,
     },
@@ -148,7 +148,7 @@ pub enum Effect {
 
 /// The result of a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Handover {
+pub enum TransferOutcome {
     /// Another member is the leader.
     Done,
     /// `TimeoutNow` was never sent, so the transfer has no effect.

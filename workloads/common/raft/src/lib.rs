@@ -21,6 +21,7 @@ mod disk;
 mod election;
 mod follower;
 mod io;
+mod leader_clock;
 mod log;
 mod membership;
 mod planted;
@@ -33,7 +34,6 @@ mod replication;
 mod restore;
 mod state;
 mod status;
-mod tenure;
 mod transfer;
 mod types;
 

@@ -20,7 +20,7 @@ pub(crate) struct Log {
     slots: VecDeque<Slot>,
 }
 
-pub(crate) fn weight(payload: &Payload) -> u64 {
+pub(crate) fn entry_size(payload: &Payload) -> u64 {
     let body = match payload {
         Payload::Empty => 0,
         Payload::Command(command) => command.len() as u64,
@@ -61,8 +61,8 @@ impl Log {
 
     /// The slot of `index`; `None` at or before the start and beyond the end.
     fn slot(&self, index: Index) -> Option<&Slot> {
-        let place = index.checked_sub(self.start.index + 1)?;
-        self.slots.get(usize::try_from(place).ok()?)
+        let offset = index.checked_sub(self.start.index + 1)?;
+        self.slots.get(usize::try_from(offset).ok()?)
     }
 
     /// The term at an index; known for the start too.
@@ -79,7 +79,7 @@ impl Log {
             entry.term >= self.last().term,
             "terms never fall along a log"
         );
-        let end = self.end(self.last_index()) + weight(&entry.payload);
+        let end = self.end(self.last_index()) + entry_size(&entry.payload);
         self.slots.push_back(Slot { entry, end });
     }
 
@@ -151,7 +151,7 @@ impl Log {
     /// The highest index at or before `index` whose term is at most `term`. Entries of a higher term cannot match a log
     /// that has `term` there (paper, end of section 5.3). Both leader and follower use this, as in etcd. The result may be
     /// below the log start if all entries have a higher term.
-    pub(crate) fn highest_at_most(&self, index: Index, term: Term) -> Index {
+    pub(crate) fn find_conflict_by_term(&self, index: Index, term: Term) -> Index {
         let index = index.min(self.last_index());
         if index < self.start.index {
             return index;
@@ -168,7 +168,7 @@ impl Log {
     }
 
     /// Whether a log that ends in `other` is at least as up to date as this one (paper, section 5.4.1).
-    pub(crate) fn is_at_most(&self, other: Position) -> bool {
+    pub(crate) fn is_up_to_date(&self, other: Position) -> bool {
         let last = self.last();
         (other.term, other.index) >= (last.term, last.index)
     }
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slice_holds_one_entry_at_least_and_keeps_to_its_bytes() {
+    fn slice_respects_byte_limit_but_returns_at_least_one_entry() {
         let log = log(Position { index: 5, term: 1 }, &[1, 1, 2, 2]);
         assert_eq!(log.slice(6, 9, 1).len(), 1);
         assert_eq!(log.slice(6, 9, 299).len(), 2);
@@ -236,7 +236,7 @@ mod tests {
             while log.term(walk).is_some_and(|found| found > term) {
                 walk -= 1;
             }
-            prop_assert_eq!(log.highest_at_most(index, term), walk);
+            prop_assert_eq!(log.find_conflict_by_term(index, term), walk);
         }
     }
 }

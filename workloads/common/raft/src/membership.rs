@@ -8,7 +8,7 @@ use crate::state::{Raft, RoleState};
 use crate::types::*;
 
 /// The configuration after `change`, still joint if it is a `Reconfigure`. Runs the checks that need no log.
-fn changed(current: &Configuration, change: &Change) -> Result<Configuration, Refusal> {
+fn apply_change(current: &Configuration, change: &Change) -> Result<Configuration, Refusal> {
     let mut next = current.clone();
     match change {
         Change::AddLearner(id, contact) => {
@@ -22,12 +22,12 @@ fn changed(current: &Configuration, change: &Change) -> Result<Configuration, Re
             if let Some(voter) = promote.iter().find(|id| current.voters.contains(id)) {
                 return Err(Refusal::AlreadyVoter(*voter));
             }
-            let stranger = promote
+            let unknown = promote
                 .iter()
                 .find(|id| !current.learners.contains(id) || remove.contains(id))
                 .or_else(|| remove.iter().find(|id| !current.contains(**id)));
-            if let Some(stranger) = stranger {
-                return Err(Refusal::NoSuchMember(*stranger));
+            if let Some(unknown) = unknown {
+                return Err(Refusal::NoSuchMember(*unknown));
             }
             next.voters.extend(promote);
             next.voters.retain(|id| !remove.contains(id));
@@ -36,21 +36,21 @@ fn changed(current: &Configuration, change: &Change) -> Result<Configuration, Re
             if !planted!(ChangeWithoutJoint) {
                 next.outgoing = current.voters.clone();
             }
-            keep_contacts(&mut next);
+            prune_contacts(&mut next);
         }
     }
     Ok(next)
 }
 
 /// The new configuration alone, without the outgoing voters.
-fn left(joint: &Configuration) -> Configuration {
+fn leave_joint(joint: &Configuration) -> Configuration {
     let mut next = joint.clone();
     next.outgoing.clear();
-    keep_contacts(&mut next);
+    prune_contacts(&mut next);
     next
 }
 
-fn keep_contacts(configuration: &mut Configuration) {
+fn prune_contacts(configuration: &mut Configuration) {
     let members: BTreeSet<MemberId> = configuration.members();
     let contacts: &mut BTreeMap<MemberId, Contact> = &mut configuration.contacts;
     contacts.retain(|id, _| members.contains(id));
@@ -58,7 +58,7 @@ fn keep_contacts(configuration: &mut Configuration) {
 
 impl Raft {
     pub(crate) fn change(&mut self, ticket: Ticket, expected: Index, change: &Change) {
-        match self.judge(expected, change) {
+        match self.validate_change(expected, change) {
             Ok(next) => {
                 let index = self.append(Payload::Configuration(next));
                 self.out.push(Effect::Proposed {
@@ -74,7 +74,7 @@ impl Raft {
     /// Validates a change. Changes run one at a time, and only on a leader that has committed an entry of its term. Two
     /// individually safe changes are unsafe if neither sees the other (Ongaro, "bug in single-server membership changes",
     /// raft-dev 2015).
-    fn judge(&self, expected: Index, change: &Change) -> Result<Configuration, Refusal> {
+    fn validate_change(&self, expected: Index, change: &Change) -> Result<Configuration, Refusal> {
         if self.leader_state().is_none() {
             return Err(Refusal::NotLeader(self.leader));
         }
@@ -96,7 +96,7 @@ impl Raft {
                 return Err(Refusal::ChangeInProgress(in_force));
             }
         }
-        let next = changed(self.configuration(), change)?;
+        let next = apply_change(self.configuration(), change)?;
         if let Change::Reconfigure { promote, .. } = change {
             for id in promote {
                 self.check_caught_up(*id)?;
@@ -151,11 +151,11 @@ impl Raft {
             return;
         }
         if self.is_joint() {
-            let next = left(self.configuration());
+            let next = leave_joint(self.configuration());
             self.append(Payload::Configuration(next));
         } else if !self.is_voter() {
-            if let Some(heir) = self.best_voter() {
-                self.send(heir, Body::TimeoutNow);
+            if let Some(transferee) = self.best_voter() {
+                self.send(transferee, Body::TimeoutNow);
             }
             self.become_follower(self.vote.term, None);
         }
@@ -164,7 +164,7 @@ impl Raft {
     /// Makes the leader track exactly the members of the current configuration.
     pub(crate) fn sync_members(&mut self) {
         let next = self.log.last_index() + 1;
-        let members = self.configurations.in_force().members();
+        let members = self.configurations.current().members();
         let me = self.config.id;
         if let RoleState::Leader(leader) = &mut self.role {
             leader.progress.retain(|id, _| members.contains(id));
@@ -199,12 +199,12 @@ mod tests {
     }
 
     #[test]
-    fn a_joint_configuration_keeps_who_leaves_until_it_is_left() {
+    fn joint_configuration_keeps_outgoing_voters() {
         let change = Change::Reconfigure {
             promote: ids(&[4]),
             remove: ids(&[1, 5]),
         };
-        let joint = changed(&configuration(&[1, 2, 3], &[4, 5]), &change).unwrap();
+        let joint = apply_change(&configuration(&[1, 2, 3], &[4, 5]), &change).unwrap();
         assert_eq!(joint.voters, ids(&[2, 3, 4]));
         assert_eq!(joint.outgoing, ids(&[1, 2, 3]));
         assert_eq!(joint.learners, ids(&[]));
@@ -212,14 +212,14 @@ mod tests {
             joint.contacts.keys().copied().collect::<BTreeSet<_>>(),
             ids(&[1, 2, 3, 4])
         );
-        assert_eq!(left(&joint), configuration(&[2, 3, 4], &[]));
+        assert_eq!(leave_joint(&joint), configuration(&[2, 3, 4], &[]));
     }
 
     #[test]
-    fn strangers_are_named() {
+    fn invalid_changes_name_the_member() {
         let current = configuration(&[1, 2, 3], &[4]);
         let refusal = |promote: &[u64], remove: &[u64]| {
-            changed(
+            apply_change(
                 &current,
                 &Change::Reconfigure {
                     promote: ids(promote),
@@ -242,7 +242,7 @@ mod tests {
         );
         let again = Change::AddLearner(MemberId(1), Contact::default());
         assert_eq!(
-            changed(&current, &again).unwrap_err(),
+            apply_change(&current, &again).unwrap_err(),
             Refusal::AlreadyMember(MemberId(1))
         );
     }

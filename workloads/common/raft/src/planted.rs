@@ -41,5 +41,5 @@ quorate_planted::bugs! {
     GapAfterSnapshot,
     /// Every vote request resets the election timer, even a rejected one. A member that can send but not receive then
     /// keeps all others from campaigning.
-    WaitsForWhoeverAsks,
+    VoteRequestResetsTimer,
 }

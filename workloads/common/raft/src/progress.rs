@@ -39,15 +39,15 @@ pub(crate) struct Progress {
     inflight: VecDeque<(Index, u64)>,
     inflight_bytes: u64,
     /// When the follower last responded in this term.
-    pub(crate) heard: Option<Now>,
+    pub(crate) last_heard: Option<Now>,
     /// The latest read round that it acknowledged.
-    pub(crate) echoed: u64,
+    pub(crate) acked_round: u64,
     /// The latest read round sent to it.
     pub(crate) sent_round: u64,
     /// The commit index that it knows if nothing was lost.
     pub(crate) sent_commit: Index,
     /// A snapshot was requested and its result is pending.
-    pub(crate) snapshot_asked: bool,
+    pub(crate) snapshot_requested: bool,
     /// When the last snapshot failed. The next is requested only after the follower responds again, so at most once per
     /// heartbeat.
     pub(crate) snapshot_failed: Option<Now>,
@@ -62,11 +62,11 @@ impl Progress {
             state: State::Probe { waiting: false },
             inflight: VecDeque::new(),
             inflight_bytes: 0,
-            heard,
-            echoed: 0,
+            last_heard: heard,
+            acked_round: 0,
             sent_round: 0,
             sent_commit: 0,
-            snapshot_asked: false,
+            snapshot_requested: false,
             snapshot_failed: None,
         }
     }
@@ -135,7 +135,7 @@ impl Progress {
     }
 
     pub(crate) fn needs_snapshot(&self) -> bool {
-        self.snapshot_asked || matches!(self.state, State::Snapshot { .. })
+        self.snapshot_requested || matches!(self.state, State::Snapshot { .. })
     }
 }
 
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_before_it_is_asked_anew_takes_no_room() {
+    fn probing_clears_the_inflight_window() {
         let mut progress = Progress::new(5, None);
         progress.acknowledged(4);
         progress.sent(6, 2000);

@@ -7,10 +7,10 @@ use crate::types::{Configuration, MemberId};
 
 /// The state of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum VoteResult {
     Won,
     Lost,
-    Open,
+    Pending,
 }
 
 impl Configuration {
@@ -41,7 +41,7 @@ impl Configuration {
 
     /// Whether the members for which `counts` is true form a quorum.
     pub fn is_quorum(&self, counts: impl Fn(MemberId) -> bool) -> bool {
-        self.tally(|id| Some(counts(id))) == Outcome::Won
+        self.tally(|id| Some(counts(id))) == VoteResult::Won
     }
 
     /// The voter sets that each need a majority.
@@ -52,7 +52,7 @@ impl Configuration {
     }
 
     /// The highest value that a quorum has reached; `None` when there are no voters.
-    pub(crate) fn reached<T: Ord + Copy>(&self, value: impl Fn(MemberId) -> T) -> Option<T> {
+    pub(crate) fn quorum_value<T: Ord + Copy>(&self, value: impl Fn(MemberId) -> T) -> Option<T> {
         let mut lowest: Option<T> = None;
         for half in self.halves() {
             let mut values: Vec<T> = half.iter().map(|id| value(*id)).collect();
@@ -65,8 +65,8 @@ impl Configuration {
     }
 
     /// Tallies an election. It is won with a majority in each voter set, and lost when one set can no longer give one.
-    pub(crate) fn tally(&self, vote: impl Fn(MemberId) -> Option<bool>) -> Outcome {
-        let mut outcome = Outcome::Won;
+    pub(crate) fn tally(&self, vote: impl Fn(MemberId) -> Option<bool>) -> VoteResult {
+        let mut outcome = VoteResult::Won;
         for half in self.halves() {
             let majority = half.len() / 2 + 1;
             let (mut yes, mut no) = (0, 0);
@@ -78,10 +78,10 @@ impl Configuration {
                 }
             }
             if no > half.len() - majority.min(half.len()) {
-                return Outcome::Lost;
+                return VoteResult::Lost;
             }
             if yes < majority {
-                outcome = Outcome::Open;
+                outcome = VoteResult::Pending;
             }
         }
         outcome
@@ -123,7 +123,7 @@ mod tests {
                     let yes = (0..7).filter(|i| values[*i as usize] >= *least).map(MemberId).collect();
                     is_quorum(&configuration, &yes)
                 });
-            prop_assert_eq!(configuration.reached(|id| values[id.0 as usize]), naive);
+            prop_assert_eq!(configuration.quorum_value(|id| values[id.0 as usize]), naive);
         }
 
         /// Against the definition: won by a quorum, and lost if the missing votes could not complete one. A configuration
@@ -140,11 +140,11 @@ mod tests {
             let hope: BTreeSet<MemberId> =
                 (0..7).map(MemberId).filter(|id| votes.get(id) != Some(&false)).collect();
             let naive = if is_quorum(&configuration, &yes) {
-                Outcome::Won
+                VoteResult::Won
             } else if is_quorum(&configuration, &hope) {
-                Outcome::Open
+                VoteResult::Pending
             } else {
-                Outcome::Lost
+                VoteResult::Lost
             };
             prop_assert_eq!(configuration.tally(|id| votes.get(&id).copied()), naive);
         }
@@ -162,9 +162,9 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_no_quorum() {
+    fn empty_configuration_has_no_quorum() {
         let empty = Configuration::default();
-        assert_eq!(empty.reached(|_| 1), None);
-        assert_eq!(empty.tally(|_| Some(true)), Outcome::Open);
+        assert_eq!(empty.quorum_value(|_| 1), None);
+        assert_eq!(empty.tally(|_| Some(true)), VoteResult::Pending);
     }
 }

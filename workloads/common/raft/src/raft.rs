@@ -6,10 +6,10 @@ use crate::config::Config;
 use crate::election::VoteRequest;
 use crate::follower::Append;
 use crate::io::{Effect, Input, Refusal};
-use crate::log::weight;
+use crate::log::entry_size;
 use crate::readers::ForwardedReads;
 use crate::restore::{RestoreError, Restored, recover};
-use crate::state::{Gate, LIMIT, Leader, Raft, Reported, RoleState, Tenure};
+use crate::state::{Gate, Leader, LeaderClock, MAX_INDEX_OR_TERM, Raft, Reported, RoleState};
 use crate::status::{Ignored, MemberProgress, Role};
 use crate::types::*;
 
@@ -22,7 +22,7 @@ impl Raft {
         let recovered = recover(restored)?;
         // Mix in the time, so that even a reused seed does not repeat the request ids from before a restart.
         let mut rng = fastrand::Rng::with_seed(config.seed);
-        let first_mark = (rng.u64(..) ^ (now.as_nanos() as u64).rotate_left(24)) >> 1;
+        let first_request_id = (rng.u64(..) ^ (now.as_nanos() as u64).rotate_left(24)) >> 1;
         let mut raft = Self {
             config,
             now,
@@ -32,33 +32,33 @@ impl Raft {
             disk: recovered.disk,
             configurations: recovered.configurations,
             commit: applied,
-            handed_out: applied,
+            applying: applied,
             applied,
             role: RoleState::Follower,
             leader: None,
             leader_heard: now,
-            tenure: Tenure::default(),
+            leader_clock: LeaderClock::default(),
             election_deadline: now,
-            stands_last: false,
-            left_to_others: 0,
-            forwarded: ForwardedReads::new(first_mark),
+            defers_campaign: false,
+            deferred_campaigns: 0,
+            forwarded: ForwardedReads::new(first_request_id),
             transfer: None,
             ack: None,
-            echoed: 0,
+            acked_round: 0,
             outbox: Vec::new(),
             out: Vec::new(),
             ignored: BTreeMap::new(),
             reported: Reported::default(),
         };
         if !(raft.is_single_voter() && raft.is_voter()) {
-            raft.arm_election();
+            raft.reset_election_timer();
         }
         Ok(raft)
     }
 
     /// Handles one input. Replies to requests are added to `effects`; everything else comes from [`Raft::flush`].
     pub fn step(&mut self, input: Input, now: Now, effects: &mut Vec<Effect>) {
-        self.pass(now);
+        self.advance_time(now);
         match input {
             Input::Tick => self.tick(),
             Input::Receive { from, message } => self.receive(from, message),
@@ -75,24 +75,24 @@ impl Raft {
             } => self.change(ticket, expected, &change),
             Input::Transfer { ticket, to } => self.transfer(ticket, to),
             Input::Applied(index) => {
-                assert!(index <= self.handed_out, "{index} was never handed out");
+                assert!(index <= self.applying, "{index} was never handed out");
                 self.applied = self.applied.max(index);
             }
             // Unsubmitted entries must still be written, and unapplied ones are still needed.
             Input::Compact(index) => self
                 .log
-                .compact(index.min(self.applied).min(self.disk.handed())),
+                .compact(index.min(self.applied).min(self.disk.submitted())),
             Input::SnapshotDone { to, index } => self.on_snapshot_done(to, index),
             Input::Installed(snapshot) => self.installed(&snapshot),
             Input::Unreachable(member) => self.on_unreachable(member),
-            Input::StandLast(last) => self.stands_last = last,
+            Input::DeferCampaign(last) => self.defers_campaign = last,
         }
         effects.append(&mut self.out);
     }
 
     /// Ends a round: emits at most one write, the messages and the committed entries for all inputs since the last flush.
     pub fn flush(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        self.pass(now);
+        self.advance_time(now);
         if matches!(self.role, RoleState::Leader(_)) {
             self.advance_commit();
             self.settle_configuration();
@@ -102,14 +102,14 @@ impl Raft {
         effects.append(&mut self.out);
         effects.extend(self.disk.take(self.vote, &self.log).map(Effect::Write));
         self.flush_ack();
-        let all = self.disk.all();
+        let all = self.disk.last_pending_write();
         effects.extend(self.outbox.drain(..).map(|(to, message, gate)| {
             let after = if gate == Gate::AllWritten { all } else { None };
             Effect::Send { to, message, after }
         }));
         self.replicate();
         effects.append(&mut self.out);
-        self.hand_out(effects);
+        self.emit_committed(effects);
         self.report(effects);
         self.check_invariants();
     }
@@ -151,7 +151,7 @@ impl Raft {
             RoleState::Leader(_) => {
                 let waiting = self.log.bytes(self.applied, self.log.last_index()) as usize;
                 let limit = self.config.max_uncommitted_bytes;
-                if waiting == 0 || waiting.saturating_add(weight(&payload) as usize) <= limit {
+                if waiting == 0 || waiting.saturating_add(entry_size(&payload) as usize) <= limit {
                     let index = self.append(payload);
                     return self.out.push(Effect::Proposed {
                         ticket,
@@ -168,11 +168,11 @@ impl Raft {
 
     fn receive(&mut self, from: MemberId, message: Message) {
         let Message { term, body } = message;
-        if from == self.config.id || term == 0 || term > LIMIT || !body_is_sane(&body) {
+        if from == self.config.id || term == 0 || term > MAX_INDEX_OR_TERM || !body_is_sane(&body) {
             return self.ignore(Ignored::Impossible);
         }
         if term < self.vote.term {
-            return self.answer_outdated(from, &body);
+            return self.reject_stale_term(from, &body);
         }
         if term > self.vote.term && !self.raise_term(from, term, &body) {
             return;
@@ -234,7 +234,7 @@ impl Raft {
             // leader. Only a leadership transfer overrides this (thesis, section 4.2.3).
             Body::RequestVote {
                 transfer: false, ..
-            } if self.hears_leader() => {
+            } if self.in_leader_lease() => {
                 self.ignore(Ignored::LeaderHeard);
                 return false;
             }
@@ -252,7 +252,7 @@ impl Raft {
 
     /// Rejects a message with a lower term, so that its sender learns the current term. Otherwise a member whose failed
     /// campaign raised its term above the leader's would never accept the leader's appends again.
-    fn answer_outdated(&mut self, from: MemberId, body: &Body) {
+    fn reject_stale_term(&mut self, from: MemberId, body: &Body) {
         let reply = match *body {
             Body::RequestVote { pre, .. } => Body::VoteReply {
                 pre,
@@ -276,15 +276,13 @@ impl Raft {
     }
 
     /// Emits committed entries for apply, in batches.
-    fn hand_out(&mut self, effects: &mut Vec<Effect>) {
-        while self.handed_out < self.commit {
-            let entries = self.log.slice(
-                self.handed_out + 1,
-                self.commit,
-                self.config.max_apply_bytes,
-            );
+    fn emit_committed(&mut self, effects: &mut Vec<Effect>) {
+        while self.applying < self.commit {
+            let entries =
+                self.log
+                    .slice(self.applying + 1, self.commit, self.config.max_apply_bytes);
             assert!(!entries.is_empty(), "what is not applied is in the log");
-            self.handed_out += entries.len() as u64;
+            self.applying += entries.len() as u64;
             effects.push(Effect::Apply(entries));
         }
     }
@@ -307,15 +305,15 @@ impl Raft {
     fn check_invariants(&self) {
         let (start, last) = (self.log.start().index, self.log.last_index());
         assert!(
-            start <= self.handed_out && self.applied <= self.handed_out,
+            start <= self.applying && self.applied <= self.applying,
             "only entries emitted for apply are compacted or applied"
         );
         assert!(
-            self.handed_out <= self.commit && self.commit <= last,
+            self.applying <= self.commit && self.commit <= last,
             "only committed entries are applied"
         );
         assert!(
-            self.disk.durable() <= last && self.disk.handed() == last,
+            self.disk.durable() <= last && self.disk.submitted() == last,
             "a flush submits the whole log to the disk"
         );
         assert!(
@@ -345,15 +343,15 @@ fn body_is_sane(body: &Body) -> bool {
     match body {
         Body::Append {
             prev_index, commit, ..
-        } => *prev_index <= LIMIT && *commit <= LIMIT,
+        } => *prev_index <= MAX_INDEX_OR_TERM && *commit <= MAX_INDEX_OR_TERM,
         Body::AppendReply {
             result: Ok(matched),
             ..
-        } => *matched <= LIMIT,
+        } => *matched <= MAX_INDEX_OR_TERM,
         Body::AppendReply {
             result: Err(conflict),
             ..
-        } => conflict.rejected <= LIMIT && conflict.hint_index <= conflict.rejected,
+        } => conflict.rejected <= MAX_INDEX_OR_TERM && conflict.hint_index <= conflict.rejected,
         _ => true,
     }
 }
@@ -427,8 +425,8 @@ impl Raft {
     }
 
     /// The last index emitted in an [`Effect::Apply`].
-    pub fn handed_out(&self) -> Index {
-        self.handed_out
+    pub fn applying(&self) -> Index {
+        self.applying
     }
 
     /// The applied index, as reported by the state machine.
@@ -449,7 +447,7 @@ impl Raft {
 
     /// The current configuration: the latest in the log, committed or not.
     pub fn configuration(&self) -> &Configuration {
-        self.configurations.in_force()
+        self.configurations.current()
     }
 
     /// The log index of the current configuration.

@@ -4,51 +4,53 @@
 
 use crate::io::{Effect, Refusal};
 use crate::planted::planted;
-use crate::readers::{Asked, LeaderReads, Reader};
+use crate::readers::{ForwardedBatch, LeaderReads, Reader};
 use crate::state::{Gate, Raft, RoleState};
 use crate::status::Ignored;
 use crate::types::*;
 
 /// Maximum number of pending reads. A follower's batch counts as one on the leader.
-const WAITING_MAX: usize = 100_000;
+const MAX_PENDING_READS: usize = 100_000;
 
 impl Raft {
     pub(crate) fn read(&mut self, ticket: Ticket) {
         match &mut self.role {
-            RoleState::Leader(_) => self.read_here(Reader::Here(ticket)),
+            RoleState::Leader(_) => self.read_as_leader(Reader::Local(ticket)),
             _ if self.leader.is_none() => self.refuse_read(ticket),
-            _ if self.forwarded.arrived.len() >= WAITING_MAX => self.refuse_busy(ticket),
+            _ if self.forwarded.arrived.len() >= MAX_PENDING_READS => self.refuse_busy(ticket),
             _ => self.forwarded.arrived.push(ticket),
         }
     }
 
-    fn read_here(&mut self, reader: Reader) {
+    fn read_as_leader(&mut self, reader: Reader) {
         if planted!(ReadWithoutRound) {
             return self.answer_read(reader, Some(self.commit));
         }
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        if leader.reads.waiting() < WAITING_MAX {
+        if leader.reads.waiting() < MAX_PENDING_READS {
             return leader.reads.add(reader);
         }
         match reader {
-            Reader::Here(ticket) => self.refuse_busy(ticket),
-            Reader::There(..) => self.answer_read(reader, None),
+            Reader::Local(ticket) => self.refuse_busy(ticket),
+            Reader::Remote(..) => self.answer_read(reader, None),
         }
     }
 
-    pub(crate) fn on_read_index(&mut self, from: MemberId, mark: Ticket) {
-        let reader = Reader::There(from, mark);
+    pub(crate) fn on_read_index(&mut self, from: MemberId, request_id: Ticket) {
+        let reader = Reader::Remote(from, request_id);
         match self.role {
-            RoleState::Leader(_) if self.configuration().contains(from) => self.read_here(reader),
+            RoleState::Leader(_) if self.configuration().contains(from) => {
+                self.read_as_leader(reader)
+            }
             RoleState::Leader(_) => self.ignore(Ignored::NotMember),
             _ => self.answer_read(reader, None),
         }
     }
 
-    pub(crate) fn on_read_index_reply(&mut self, mark: Ticket, index: Option<Index>) {
-        let Some(asked) = self.forwarded.asked.remove(&mark) else {
+    pub(crate) fn on_read_index_reply(&mut self, request_id: Ticket, index: Option<Index>) {
+        let Some(asked) = self.forwarded.in_flight.remove(&request_id) else {
             return self.ignore(Ignored::Stale);
         };
         for ticket in asked.tickets {
@@ -72,7 +74,7 @@ impl Raft {
             // A single voter is its own quorum.
             self.confirm_reads();
         }
-        self.ask_leader();
+        self.forward_reads();
     }
 
     fn confirm_reads(&mut self) {
@@ -80,7 +82,7 @@ impl Raft {
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
-        if leader.reads.under_way.is_empty() {
+        if leader.reads.in_flight.is_empty() {
             return;
         }
         let (round, progress) = (leader.reads.round, &leader.progress);
@@ -88,17 +90,21 @@ impl Raft {
             if id == me {
                 round
             } else {
-                progress.get(&id).map_or(0, |progress| progress.echoed)
+                progress.get(&id).map_or(0, |progress| progress.acked_round)
             }
         };
-        let confirmed = self.configurations.in_force().reached(echoed).unwrap_or(0);
+        let confirmed = self
+            .configurations
+            .current()
+            .quorum_value(echoed)
+            .unwrap_or(0);
         let answers: Vec<(Reader, Index)> = leader.reads.confirm(confirmed).collect();
         for (reader, index) in answers {
             self.answer_read(reader, Some(index));
         }
     }
 
-    fn ask_leader(&mut self) {
+    fn forward_reads(&mut self) {
         if self.forwarded.arrived.is_empty() {
             return;
         }
@@ -108,20 +114,20 @@ impl Raft {
                 .into_iter()
                 .for_each(|ticket| self.refuse_read(ticket));
         };
-        let mark = self.forwarded.next_mark;
-        self.forwarded.next_mark += 1;
+        let request_id = self.forwarded.next_request_id;
+        self.forwarded.next_request_id += 1;
         let deadline = self.now + self.config.election_timeout;
         self.forwarded
-            .asked
-            .insert(mark, Asked { tickets, deadline });
-        self.send(leader, Body::ReadIndex { ticket: mark });
+            .in_flight
+            .insert(request_id, ForwardedBatch { tickets, deadline });
+        self.send(leader, Body::ReadIndex { ticket: request_id });
     }
 
     fn answer_read(&mut self, reader: Reader, index: Option<Index>) {
         match (reader, index) {
-            (Reader::Here(ticket), Some(index)) => self.out.push(Effect::Read { ticket, index }),
-            (Reader::Here(ticket), None) => self.refuse_read(ticket),
-            (Reader::There(from, ticket), index) => {
+            (Reader::Local(ticket), Some(index)) => self.out.push(Effect::Read { ticket, index }),
+            (Reader::Local(ticket), None) => self.refuse_read(ticket),
+            (Reader::Remote(from, ticket), index) => {
                 let message = Message {
                     term: self.vote.term,
                     body: Body::ReadIndexReply { ticket, index },
@@ -137,14 +143,16 @@ impl Raft {
     }
 
     fn refuse_busy(&mut self, ticket: Ticket) {
-        let reason = Refusal::Busy(WAITING_MAX * size_of::<Reader>());
+        let reason = Refusal::Busy(MAX_PENDING_READS * size_of::<Reader>());
         self.out.push(Effect::Refused { ticket, reason });
     }
 
     /// Fails the pending reads of a leader that steps down.
     pub(crate) fn refuse_reads(&mut self, reads: LeaderReads) {
         let LeaderReads {
-            arrived, under_way, ..
+            arrived,
+            in_flight: under_way,
+            ..
         } = reads;
         let readers = under_way
             .into_iter()

@@ -8,9 +8,9 @@ use crate::types::*;
 /// The origin of a ReadIndex request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reader {
-    Here(Ticket),
+    Local(Ticket),
     /// A follower and its request id.
-    There(MemberId, Ticket),
+    Remote(MemberId, Ticket),
 }
 
 /// Reads that share one confirmation.
@@ -26,7 +26,7 @@ pub(crate) struct Round {
 pub(crate) struct LeaderReads {
     pub(crate) round: u64,
     pub(crate) arrived: Vec<Reader>,
-    pub(crate) under_way: VecDeque<Round>,
+    pub(crate) in_flight: VecDeque<Round>,
 }
 
 impl LeaderReads {
@@ -38,7 +38,7 @@ impl LeaderReads {
     pub(crate) fn waiting(&self) -> usize {
         self.arrived.len()
             + self
-                .under_way
+                .in_flight
                 .iter()
                 .map(|round| round.readers.len())
                 .sum::<usize>()
@@ -46,19 +46,19 @@ impl LeaderReads {
 
     /// Queues a read for the next round. The round in flight only proves leadership from before the read arrived.
     pub(crate) fn add(&mut self, reader: Reader) {
-        match self.under_way.back_mut() {
+        match self.in_flight.back_mut() {
             Some(round) if planted!(ReadJoinsOldRound) => round.readers.push(reader),
             _ => self.arrived.push(reader),
         }
     }
 
     pub(crate) fn begin(&mut self, index: Index) -> bool {
-        if self.arrived.is_empty() || !self.under_way.is_empty() {
+        if self.arrived.is_empty() || !self.in_flight.is_empty() {
             return false;
         }
         self.round += 1;
         let readers = std::mem::take(&mut self.arrived);
-        self.under_way.push_back(Round {
+        self.in_flight.push_back(Round {
             number: self.round,
             index,
             readers,
@@ -68,11 +68,11 @@ impl LeaderReads {
 
     pub(crate) fn confirm(&mut self, number: u64) -> impl Iterator<Item = (Reader, Index)> {
         let confirmed = self
-            .under_way
+            .in_flight
             .iter()
             .take_while(|round| round.number <= number)
             .count();
-        let rounds: Vec<Round> = self.under_way.drain(..confirmed).collect();
+        let rounds: Vec<Round> = self.in_flight.drain(..confirmed).collect();
         rounds.into_iter().flat_map(|round| {
             round
                 .readers
@@ -83,7 +83,7 @@ impl LeaderReads {
 }
 
 /// A batch of reads that a follower forwarded to the leader.
-pub(crate) struct Asked {
+pub(crate) struct ForwardedBatch {
     pub(crate) tickets: Vec<Ticket>,
     pub(crate) deadline: Now,
 }
@@ -91,29 +91,29 @@ pub(crate) struct Asked {
 /// A follower's pending reads. All reads of one round share one ReadIndex request.
 pub(crate) struct ForwardedReads {
     pub(crate) arrived: Vec<Ticket>,
-    pub(crate) asked: BTreeMap<Ticket, Asked>,
+    pub(crate) in_flight: BTreeMap<Ticket, ForwardedBatch>,
     /// The id of the next request. It never repeats an id from before a restart.
-    pub(crate) next_mark: Ticket,
+    pub(crate) next_request_id: Ticket,
 }
 
 impl ForwardedReads {
-    pub(crate) fn new(first_mark: Ticket) -> Self {
+    pub(crate) fn new(first_request_id: Ticket) -> Self {
         Self {
             arrived: Vec::new(),
-            asked: BTreeMap::new(),
-            next_mark: first_mark,
+            in_flight: BTreeMap::new(),
+            next_request_id: first_request_id,
         }
     }
 
     /// When the oldest request times out.
     pub(crate) fn deadline(&self) -> Option<Now> {
-        self.asked.values().next().map(|asked| asked.deadline)
+        self.in_flight.values().next().map(|asked| asked.deadline)
     }
 
     pub(crate) fn take_all(&mut self) -> Vec<Ticket> {
         let mut tickets = std::mem::take(&mut self.arrived);
         tickets.extend(
-            std::mem::take(&mut self.asked)
+            std::mem::take(&mut self.in_flight)
                 .into_values()
                 .flat_map(|asked| asked.tickets),
         );
@@ -123,7 +123,7 @@ impl ForwardedReads {
     pub(crate) fn take_late(&mut self, now: Now) -> Vec<Ticket> {
         let mut late = Vec::new();
         while let Some(first) = self
-            .asked
+            .in_flight
             .first_entry()
             .filter(|first| first.get().deadline <= now)
         {

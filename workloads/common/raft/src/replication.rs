@@ -29,7 +29,7 @@ impl Raft {
         if let Payload::Configuration(configuration) = &payload {
             self.configurations.push(index, configuration.clone());
         }
-        self.count_from(&payload);
+        self.clock_on_entry(&payload);
         let has_new_members = matches!(payload, Payload::Configuration(_));
         self.log.push(Entry {
             index,
@@ -59,14 +59,14 @@ impl Raft {
         if round > begun || result.is_ok_and(|matched| matched > last) {
             return self.ignore(Ignored::Impossible);
         }
-        progress.heard = Some(self.now);
-        progress.echoed = progress.echoed.max(round);
+        progress.last_heard = Some(self.now);
+        progress.acked_round = progress.acked_round.max(round);
         match result {
             Ok(matched) => progress.acknowledged(matched),
             Err(conflict) => {
                 let agree = self
                     .log
-                    .highest_at_most(conflict.hint_index, conflict.hint_term);
+                    .find_conflict_by_term(conflict.hint_index, conflict.hint_term);
                 if !progress.rejected(conflict.rejected, agree) {
                     self.ignore(Ignored::Stale);
                 }
@@ -79,8 +79,8 @@ impl Raft {
     pub(crate) fn advance_commit(&mut self) {
         let reached = self
             .configurations
-            .in_force()
-            .reached(|id| self.matched(id))
+            .current()
+            .quorum_value(|id| self.matched(id))
             .unwrap_or(0);
         let own_term = self.log.term(reached) == Some(self.vote.term) || planted!(OldTermCommit);
         if reached > self.commit && own_term {
@@ -113,17 +113,17 @@ impl Raft {
     }
 
     /// When a member last responded; now for this member itself.
-    pub(crate) fn heard(&self, id: MemberId) -> Option<Now> {
+    pub(crate) fn last_heard(&self, id: MemberId) -> Option<Now> {
         if id == self.config.id {
             return Some(self.now);
         }
         self.leader_state()
             .and_then(|leader| leader.progress.get(&id))
-            .and_then(|progress| progress.heard)
+            .and_then(|progress| progress.last_heard)
     }
 
     pub(crate) fn is_active(&self, id: MemberId) -> bool {
-        self.heard(id)
+        self.last_heard(id)
             .is_some_and(|heard| self.now < heard + self.config.election_timeout)
     }
 
@@ -151,18 +151,18 @@ impl Raft {
                 bytes: self.config.max_inflight_bytes as u64,
             },
         };
-        let configuration = self.configurations.in_force();
+        let configuration = self.configurations.current();
         let term = self.vote.term;
         for (to, progress) in &mut leader.progress {
             let active = progress
-                .heard
+                .last_heard
                 .is_some_and(|heard| self.now < heard + self.config.election_timeout);
             let at_least = context.log.start().index;
             let lacks = progress.next <= at_least;
             let waits = matches!(progress.state, State::Snapshot { .. });
-            if lacks && !waits && active && progress.heard > progress.snapshot_failed {
+            if lacks && !waits && active && progress.last_heard > progress.snapshot_failed {
                 progress.await_snapshot(at_least);
-                if !std::mem::replace(&mut progress.snapshot_asked, true) {
+                if !std::mem::replace(&mut progress.snapshot_requested, true) {
                     self.out.push(Effect::NeedSnapshot { to: *to, at_least });
                 }
             }
@@ -175,7 +175,7 @@ impl Raft {
                     after: None,
                 });
             };
-            context.feed(progress, heartbeat || asked, &mut send);
+            context.send_appends(progress, heartbeat || asked, &mut send);
         }
     }
 
@@ -199,7 +199,7 @@ impl Raft {
         let Some(progress) = leader.progress.get_mut(&member) else {
             return;
         };
-        progress.snapshot_asked = false;
+        progress.snapshot_requested = false;
         if !matches!(progress.state, State::Snapshot { .. }) {
             return;
         }
@@ -230,7 +230,12 @@ impl Raft {
 
 impl Context<'_> {
     /// Sends the appends that the follower's state allows. With `force_heartbeat`, sends at least an empty one.
-    fn feed(&self, progress: &mut Progress, beat: bool, send: &mut impl FnMut(Body)) {
+    fn send_appends(
+        &self,
+        progress: &mut Progress,
+        force_heartbeat: bool,
+        send: &mut impl FnMut(Body),
+    ) {
         let mut silent = true;
         let known = progress.next > self.log.start().index;
         match progress.state {
@@ -249,7 +254,7 @@ impl Context<'_> {
         let commit_known = self.commit.min(progress.next - 1);
         let commit_is_news =
             progress.state == State::Replicate && progress.sent_commit < commit_known;
-        if silent && (beat || commit_is_news) {
+        if silent && (force_heartbeat || commit_is_news) {
             self.send_from(progress, 0, send);
         }
     }

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_ends_before_the_state_begins_anew_after_it() {
+    fn log_behind_the_state_is_reset() {
         let entries = vec![entry(1, 1), entry(2, 1)];
         let restored = Restored {
             entries,
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_that_disagrees_with_the_state_was_overwritten() {
+    fn log_that_conflicts_with_the_state_is_discarded() {
         let entries = vec![entry(1, 1), entry(2, 1), entry(3, 1)];
         let restored = Restored {
             entries,
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_is_refused_by_name() {
+    fn invalid_logs_are_rejected_with_specific_errors() {
         let at = |start, entries| {
             let log_start = Position {
                 index: start,

@@ -13,7 +13,7 @@ use crate::status::{Ignored, Role};
 use crate::types::*;
 
 /// Larger terms and indexes from peers are treated as corrupt, so that arithmetic cannot overflow.
-pub(crate) const LIMIT: u64 = 1 << 62;
+pub(crate) const MAX_INDEX_OR_TERM: u64 = 1 << 62;
 
 /// A Raft node of one group, as a sans-io state machine.
 ///
@@ -31,24 +31,24 @@ pub struct Raft {
     pub(crate) configurations: Configurations,
     /// Invariant: `applied` (from [`Input::Applied`]) <= `applying` (emitted by [`Effect::Apply`]) <= `commit`.
     pub(crate) commit: Index,
-    pub(crate) handed_out: Index,
+    pub(crate) applying: Index,
     pub(crate) applied: Index,
     pub(crate) role: RoleState,
     /// The leader of this term, when known; this member itself when it leads.
     pub(crate) leader: Option<MemberId>,
     pub(crate) leader_heard: Now,
-    pub(crate) tenure: Tenure,
+    pub(crate) leader_clock: LeaderClock,
     pub(crate) election_deadline: Now,
     /// This member is degraded and lets others campaign first.
-    pub(crate) stands_last: bool,
+    pub(crate) defers_campaign: bool,
     /// The number of campaigns skipped since it last heard a leader.
-    pub(crate) left_to_others: u32,
+    pub(crate) deferred_campaigns: u32,
     pub(crate) forwarded: ForwardedReads,
     pub(crate) transfer: Option<Transfer>,
     /// The acknowledgement that this round will send.
     pub(crate) ack: Option<Ack>,
     /// The latest read round acknowledged in this term.
-    pub(crate) echoed: u64,
+    pub(crate) acked_round: u64,
     /// Messages that wait for the end of the round.
     pub(crate) outbox: Vec<(MemberId, Message, Gate)>,
     /// Effects not yet handed to the caller.
@@ -59,11 +59,11 @@ pub struct Raft {
 
 /// Measures for how long the group has had a leader.
 #[derive(Debug, Default)]
-pub(crate) struct Tenure {
+pub(crate) struct LeaderClock {
     /// Leader time since the last command in this member's log. Never more than the real time since that command.
     pub(crate) since_command: Now,
     /// Term, sender and arrival time of the last append.
-    pub(crate) heard: Option<(Term, MemberId, Now)>,
+    pub(crate) last_append: Option<(Term, MemberId, Now)>,
 }
 
 /// What must be durable before a message is sent.
@@ -92,7 +92,7 @@ pub(crate) struct Leader {
     pub(crate) first_index: Index,
     pub(crate) next_heartbeat: Now,
     /// Leader time since the last command before this term.
-    pub(crate) led: Now,
+    pub(crate) leader_time: Now,
     pub(crate) heartbeat_due: bool,
     pub(crate) reads: LeaderReads,
 }
@@ -104,7 +104,7 @@ impl Leader {
             progress: BTreeMap::new(),
             first_index,
             next_heartbeat,
-            led,
+            leader_time: led,
             heartbeat_due: true,
             reads,
         }
@@ -137,5 +137,5 @@ pub(crate) struct Transfer {
     pub(crate) ticket: Ticket,
     pub(crate) to: MemberId,
     pub(crate) deadline: Now,
-    pub(crate) told: bool,
+    pub(crate) timeout_now_sent: bool,
 }

@@ -1,27 +1,27 @@
 //! Leadership transfer (thesis, section 3.10). The leader stops accepting proposals and catches the transferee up. The
 //! transferee then campaigns at once, bypassing pre-vote and the leader lease. A transfer lasts at most one election timeout.
 
-use crate::io::{Effect, Handover, Refusal};
+use crate::io::{Effect, Refusal, TransferOutcome};
 use crate::state::{Raft, Transfer};
 use crate::types::*;
 
 impl Raft {
     pub(crate) fn transfer(&mut self, ticket: Ticket, to: Option<MemberId>) {
-        match self.successor(to) {
+        match self.pick_transferee(to) {
             Ok(to) => {
                 let deadline = self.now + self.config.election_timeout;
                 self.transfer = Some(Transfer {
                     ticket,
                     to,
                     deadline,
-                    told: false,
+                    timeout_now_sent: false,
                 });
             }
             Err(reason) => self.out.push(Effect::Refused { ticket, reason }),
         }
     }
 
-    fn successor(&self, to: Option<MemberId>) -> Result<MemberId, Refusal> {
+    fn pick_transferee(&self, to: Option<MemberId>) -> Result<MemberId, Refusal> {
         if self.leader_state().is_none() {
             return Err(Refusal::NotLeader(self.leader));
         }
@@ -51,7 +51,11 @@ impl Raft {
 
     /// Sends `TimeoutNow` once the transferee holds the whole log, which makes its log as up to date as any other.
     pub(crate) fn flush_transfer(&mut self) {
-        let Some(transfer) = self.transfer.as_ref().filter(|transfer| !transfer.told) else {
+        let Some(transfer) = self
+            .transfer
+            .as_ref()
+            .filter(|transfer| !transfer.timeout_now_sent)
+        else {
             return;
         };
         let to = transfer.to;
@@ -60,7 +64,7 @@ impl Raft {
         }
         self.send(to, Body::TimeoutNow);
         if let Some(transfer) = &mut self.transfer {
-            transfer.told = true;
+            transfer.timeout_now_sent = true;
         }
     }
 
@@ -68,11 +72,11 @@ impl Raft {
         if self.leader != Some(from) || !self.is_voter() {
             return self.ignore(crate::Ignored::WrongRole);
         }
-        self.stand(true);
+        self.campaign(true);
     }
 
     /// Ends the transfer when a leader is known: another member, or this one in a later term.
-    pub(crate) fn transfer_sees_leader(&mut self) {
+    pub(crate) fn end_transfer_on_new_leader(&mut self) {
         if self.leader.is_some() {
             self.end_transfer();
         }
@@ -90,14 +94,19 @@ impl Raft {
     }
 
     fn end_transfer(&mut self) {
-        if let Some(Transfer { ticket, told, .. }) = self.transfer.take() {
+        if let Some(Transfer {
+            ticket,
+            timeout_now_sent: told,
+            ..
+        }) = self.transfer.take()
+        {
             let another = self.leader.is_some_and(|leader| leader != self.config.id);
-            let handover = match (another, told) {
-                (true, _) => Handover::Done,
-                (false, false) => Handover::Failed,
-                (false, true) => Handover::Unknown,
+            let outcome = match (another, told) {
+                (true, _) => TransferOutcome::Done,
+                (false, false) => TransferOutcome::Failed,
+                (false, true) => TransferOutcome::Unknown,
             };
-            self.out.push(Effect::Transferred { ticket, handover });
+            self.out.push(Effect::Transferred { ticket, outcome });
         }
     }
 }

@@ -121,7 +121,7 @@ fn no_message_stops_a_member() {
                     ticket: 1,
                     command: Bytes::from_static(b"y"),
                 })),
-                2 => drop(member.step(Input::Applied(member.raft.handed_out()))),
+                2 => drop(member.step(Input::Applied(member.raft.applying()))),
                 3 => {
                     if let Some((id, _)) = member.sync() {
                         member.step(Input::Written(id));
@@ -151,7 +151,7 @@ fn no_message_stops_a_member() {
 }
 
 #[test]
-fn a_member_hears_nothing_from_itself_and_nothing_of_no_term() {
+fn messages_from_self_or_with_term_zero_are_ignored() {
     let mut disk = Disk::default();
     disk.state.meta.configuration = configuration(&[1, 2, 3], &[]);
     let mut member = Member::start(Config::new(MemberId(1), 1), disk, Duration::ZERO);
@@ -169,7 +169,7 @@ fn a_member_hears_nothing_from_itself_and_nothing_of_no_term() {
 }
 
 #[test]
-fn a_snapshot_that_cannot_be_is_not_wanted() {
+fn invalid_snapshot_is_rejected() {
     let member = Member::start(Config::new(MemberId(1), 1), Disk::default(), Duration::ZERO);
     let meta = |index, term, configuration_index| SnapshotMeta {
         index,

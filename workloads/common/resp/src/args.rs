@@ -69,18 +69,18 @@ pub struct Request {
 
 impl Request {
     /// Builds a request from its arguments.
-    pub fn of<W: AsRef<[u8]>>(words: impl IntoIterator<Item = W>) -> Self {
+    pub fn of<W: AsRef<[u8]>>(args: impl IntoIterator<Item = W>) -> Self {
         let mut request = Self::default();
-        for word in words {
-            request.push(word.as_ref());
+        for arg in args {
+            request.push(arg.as_ref());
         }
         request
     }
 
     /// Appends an argument.
-    pub fn push(&mut self, word: &[u8]) {
+    pub fn push(&mut self, arg: &[u8]) {
         let start = self.bytes.len() as u32;
-        self.bytes.extend_from_slice(word);
+        self.bytes.extend_from_slice(arg);
         self.spans.push(start..self.bytes.len() as u32);
     }
 
@@ -106,8 +106,8 @@ impl From<Args<'_>> for Request {
             bytes: Vec::with_capacity(args.iter().map(<[u8]>::len).sum()),
             spans: Vec::with_capacity(args.len()),
         };
-        for word in args.iter() {
-            request.push(word);
+        for arg in args.iter() {
+            request.push(arg);
         }
         request
     }
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kept_request_has_the_same_words() {
+    fn an_owned_request_has_the_same_arguments() {
         let request = Request::of(["SET", "key", ""]);
         let args = request.args();
         assert_eq!((args.len(), &args[0], &args[2]), (3, &b"SET"[..], &b""[..]));

@@ -12,6 +12,6 @@ mod reply;
 
 pub use args::{Args, Request, Span};
 pub use number::{Decimal, integer};
-pub use parser::{Limits, Malformed, Parser};
-pub use password::is_password;
+pub use parser::{Limits, Parser, ProtocolError};
+pub use password::password_matches;
 pub use reply::{Reply, Version};

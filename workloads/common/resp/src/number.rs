@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_read_as_they_are_written() {
+    fn numbers_round_trip() {
         for number in [0, 1, -1, 10, 42, -99, i64::MAX, i64::MIN, i64::MIN + 1] {
             let decimal = Decimal::of(number);
             assert_eq!(decimal.bytes(), number.to_string().as_bytes());
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_otherwise_is_no_number() {
+    fn non_canonical_numbers_are_rejected() {
         for text in [
             "",
             "-",

@@ -6,7 +6,7 @@ use crate::args::{Args, Request, Span};
 use crate::{inline, integer};
 
 /// The maximum length of an inline command.
-const LINE: usize = 64 * 1024;
+const MAX_INLINE_LEN: usize = 64 * 1024;
 
 /// Size limits for requests. Exceeding one closes the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct Limits {
 
 impl Limits {
     /// The limits before authentication, as in Redis.
-    pub const STRANGER: Self = Self {
+    pub const UNAUTHENTICATED: Self = Self {
         arguments: 10,
         bulk: 16 * 1024,
         request: 256 * 1024,
@@ -41,7 +41,7 @@ impl Default for Limits {
 
 /// A malformed request. The server sends this text and closes the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum Malformed {
+pub enum ProtocolError {
     /// An argument does not start with `$`.
     #[error("ERR Protocol error: expected '$', got '{}'", .0.escape_ascii())]
     ExpectedBulk(u8),
@@ -73,10 +73,10 @@ pub struct Parser {
     /// The number of arguments still to come; `None` before the header is parsed.
     missing: Option<usize>,
     /// A lower bound on the current request's length.
-    wants: usize,
+    min_request_len: usize,
     /// The arguments of an inline command. Unquoting needs a copy.
     line: Option<Request>,
-    whole: bool,
+    is_complete: bool,
 }
 
 impl Parser {
@@ -89,89 +89,89 @@ impl Parser {
     }
 
     /// Changes the limits, for example after authentication.
-    pub fn limit(&mut self, limits: Limits) {
+    pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }
 
     /// Continues parsing. `bytes` starts after the last complete request, and includes the bytes of the previous call.
     /// Returns the request's length once it is complete. [`Parser::args`] then has its arguments.
-    pub fn read(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
-        if self.whole {
-            self.begin();
+    pub fn read(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
+        if self.is_complete {
+            self.reset();
         }
         if self.missing.is_none() {
             match bytes.first() {
                 None => return Ok(None),
                 Some(b'*') => {
-                    let Some((number, next)) = header(bytes, 0, Malformed::Arguments)? else {
+                    let Some((number, next)) = header(bytes, 0, ProtocolError::Arguments)? else {
                         return Ok(None);
                     };
                     let number = usize::try_from(number).unwrap_or(0);
                     if number > self.limits.arguments {
-                        return Err(Malformed::Arguments);
+                        return Err(ProtocolError::Arguments);
                     }
                     self.missing = Some(number);
                     self.at = next;
                 }
-                Some(_) => return self.line(bytes),
+                Some(_) => return self.read_inline(bytes),
             }
         }
-        self.words(bytes)
+        self.read_bulks(bytes)
     }
 
-    fn words(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
+    fn read_bulks(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
         while let Some(missing @ 1..) = self.missing {
             match bytes.get(self.at) {
                 None => return Ok(None),
                 Some(b'$') => {}
-                Some(other) => return Err(Malformed::ExpectedBulk(*other)),
+                Some(other) => return Err(ProtocolError::ExpectedBulk(*other)),
             }
-            let Some((length, start)) = header(bytes, self.at, Malformed::Bulk)? else {
+            let Some((length, start)) = header(bytes, self.at, ProtocolError::Bulk)? else {
                 return Ok(None);
             };
-            let length = usize::try_from(length).map_err(|_| Malformed::Bulk)?;
+            let length = usize::try_from(length).map_err(|_| ProtocolError::Bulk)?;
             if length > self.limits.bulk {
-                return Err(Malformed::Bulk);
+                return Err(ProtocolError::Bulk);
             }
             let end = start + length;
             // Spans are 32 bits wide, whatever the limit says.
             if end + 2 > self.limits.request.min(u32::MAX as usize) {
-                return Err(Malformed::Request);
+                return Err(ProtocolError::Request);
             }
             if bytes.len() < end + 2 {
-                self.wants = end + 2;
+                self.min_request_len = end + 2;
                 return Ok(None);
             }
             self.spans.push(start as u32..end as u32);
             self.at = end + 2;
             self.missing = Some(missing - 1);
         }
-        self.whole = true;
+        self.is_complete = true;
         Ok(Some(self.at))
     }
 
-    fn line(&mut self, bytes: &[u8]) -> Result<Option<usize>, Malformed> {
+    fn read_inline(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
         // The bytes before `at` were searched already.
         let Some(length) = bytes[self.at..].iter().position(|byte| *byte == b'\n') else {
             self.at = bytes.len();
-            return match self.at > LINE {
-                true => Err(Malformed::Line),
+            return match self.at > MAX_INLINE_LEN {
+                true => Err(ProtocolError::Line),
                 false => Ok(None),
             };
         };
         let end = self.at + length;
-        if end > LINE {
-            return Err(Malformed::Line);
+        if end > MAX_INLINE_LEN {
+            return Err(ProtocolError::Line);
         }
         let line = bytes[..end].strip_suffix(b"\r").unwrap_or(&bytes[..end]);
         let request = self.line.get_or_insert_default();
         request.clear();
-        inline::split(line, request).ok_or(Malformed::Quotes)?;
-        self.whole = true;
+        inline::split(line, request).ok_or(ProtocolError::Quotes)?;
+        self.is_complete = true;
         Ok(Some(end + 1))
     }
 
-    fn begin(&mut self) {
+    fn reset(&mut self) {
         self.spans.clear();
         // Release the capacity that a request with very many arguments needed.
         if self.spans.capacity() > 1024 {
@@ -180,13 +180,13 @@ impl Parser {
         self.line = None;
         self.at = 0;
         self.missing = None;
-        self.wants = 0;
-        self.whole = false;
+        self.min_request_len = 0;
+        self.is_complete = false;
     }
 
     /// A lower bound on the current request's length, so that the caller can size its buffer once.
-    pub fn wants(&self) -> usize {
-        self.wants
+    pub fn min_request_len(&self) -> usize {
+        self.min_request_len
     }
 
     /// The arguments of the request that the last [`Parser::read`] completed in these bytes.
@@ -204,17 +204,21 @@ impl Parser {
 }
 
 /// Parses a header such as `$12`. Returns the number and the next line's offset, or `None` if the line is incomplete.
-fn header(bytes: &[u8], at: usize, fault: Malformed) -> Result<Option<(i64, usize)>, Malformed> {
+fn header(
+    bytes: &[u8],
+    at: usize,
+    error: ProtocolError,
+) -> Result<Option<(i64, usize)>, ProtocolError> {
     // No valid number is longer, so a longer line fails without waiting for its end.
     const DIGITS: usize = 20;
     let line = &bytes[at + 1..];
     let Some(length) = line.iter().take(DIGITS + 1).position(|byte| *byte == b'\r') else {
         return match line.len() > DIGITS {
-            true => Err(fault),
+            true => Err(error),
             false => Ok(None),
         };
     };
-    let number = integer(&line[..length]).ok_or(fault)?;
+    let number = integer(&line[..length]).ok_or(error)?;
     match line.get(length + 1) {
         Some(_) => Ok(Some((number, at + length + 3))),
         None => Ok(None),
@@ -230,7 +234,7 @@ mod tests {
     type Words = Vec<Vec<u8>>;
 
     /// Parses all requests, feeding the bytes in pieces of this size.
-    fn requests(bytes: &[u8], piece: usize) -> Result<Vec<Words>, Malformed> {
+    fn requests(bytes: &[u8], piece: usize) -> Result<Vec<Words>, ProtocolError> {
         let mut parser = Parser::new(Limits::default());
         let (mut start, mut found) = (0, Vec::new());
         for end in (0..bytes.len())
@@ -258,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_and_arrays_follow_one_another() {
+    fn inline_and_multibulk_requests_can_be_mixed() {
         let bytes = b"PING\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n\r\n*0\r\nset k 'a b'\n";
         let words = |words: &[&str]| {
             words
@@ -283,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_is_told_in_redis_words() {
+    fn protocol_errors_match_redis() {
         let cases: [(&[u8], &str); 8] = [
             (b"*3000000000\r\n", "invalid multibulk length"),
             (b"*x\r\n", "invalid multibulk length"),
@@ -292,7 +296,7 @@ mod tests {
             (b"*1\r\n$2000000000\r\n", "invalid bulk length"),
             (b"*1\r\n$blabla\r\n", "invalid bulk length"),
             (b"set \"k\r\n", "unbalanced quotes in request"),
-            (&[b'a'; LINE + 1], "too big inline request"),
+            (&[b'a'; MAX_INLINE_LEN + 1], "too big inline request"),
         ];
         for (bytes, expected) in cases {
             let error = requests(bytes, bytes.len()).unwrap_err().to_string();
@@ -301,18 +305,18 @@ mod tests {
     }
 
     #[test]
-    fn a_large_word_says_how_much_room_it_wants() {
+    fn a_partial_bulk_reports_the_needed_length() {
         let mut parser = Parser::new(Limits::default());
         assert_eq!(parser.read(b"*1\r\n$1000\r\nab"), Ok(None));
-        assert_eq!(parser.wants(), 4 + 7 + 1000 + 2);
+        assert_eq!(parser.min_request_len(), 4 + 7 + 1000 + 2);
     }
 
     #[test]
-    fn a_stranger_may_say_little() {
-        let mut parser = Parser::new(Limits::STRANGER);
-        assert_eq!(parser.read(b"*11\r\n"), Err(Malformed::Arguments));
-        let mut parser = Parser::new(Limits::STRANGER);
-        assert_eq!(parser.read(b"*1\r\n$16385\r\n"), Err(Malformed::Bulk));
+    fn unauthenticated_clients_have_low_limits() {
+        let mut parser = Parser::new(Limits::UNAUTHENTICATED);
+        assert_eq!(parser.read(b"*11\r\n"), Err(ProtocolError::Arguments));
+        let mut parser = Parser::new(Limits::UNAUTHENTICATED);
+        assert_eq!(parser.read(b"*1\r\n$16385\r\n"), Err(ProtocolError::Bulk));
     }
 
     proptest! {

@@ -23,7 +23,7 @@ pub struct Reply<'a> {
     /// The protocol version.
     pub version: Version,
     end: usize,
-    left_out: usize,
+    omitted: usize,
 }
 
 impl<'a> Reply<'a> {
@@ -33,38 +33,38 @@ impl<'a> Reply<'a> {
             out,
             version,
             end: usize::MAX,
-            left_out: 0,
+            omitted: 0,
         }
     }
 
     /// Omits strings and numbers that would grow the buffer beyond `end`. A short request can ask for gigabytes.
     #[must_use]
-    pub fn until(self, end: usize) -> Self {
+    pub fn with_limit(self, end: usize) -> Self {
         Self { end, ..self }
     }
 
     /// The number of omitted bytes. If it is not zero, the output must not be sent.
-    pub fn left_out(&self) -> usize {
-        self.left_out
+    pub fn omitted(&self) -> usize {
+        self.omitted
     }
 
     /// Whether this many more bytes fit. If not, they count as omitted.
-    fn takes(&mut self, bytes: usize) -> bool {
+    fn fits(&mut self, bytes: usize) -> bool {
         let fits = self.out.len() + bytes <= self.end;
         if !fits {
-            self.left_out += bytes;
+            self.omitted += bytes;
         }
         fits
     }
 
-    fn is_old(&self) -> bool {
+    fn is_resp2(&self) -> bool {
         self.version == Version::Resp2
     }
 
     fn header(&mut self, kind: u8, number: i64) {
         let decimal = Decimal::of(number);
         let digits = decimal.bytes();
-        if !self.takes(digits.len() + 3) {
+        if !self.fits(digits.len() + 3) {
             return;
         }
         self.out.reserve(digits.len() + 3);
@@ -100,7 +100,7 @@ impl<'a> Reply<'a> {
         }
         self.out.extend_from_slice(b"\r\n");
         if self.out.len() > self.end {
-            self.left_out += self.out.len() - start;
+            self.omitted += self.out.len() - start;
             self.out.truncate(start);
         }
     }
@@ -118,7 +118,7 @@ impl<'a> Reply<'a> {
     /// A bulk string.
     pub fn bulk(&mut self, bytes: &[u8]) {
         self.header(b'$', bytes.len() as i64);
-        if !self.takes(bytes.len() + 2) {
+        if !self.fits(bytes.len() + 2) {
             return;
         }
         self.out.reserve(bytes.len() + 2);
@@ -133,14 +133,20 @@ impl<'a> Reply<'a> {
 
     /// A null bulk string.
     pub fn null(&mut self) {
-        self.out
-            .extend_from_slice(if self.is_old() { b"$-1\r\n" } else { b"_\r\n" });
+        self.out.extend_from_slice(if self.is_resp2() {
+            b"$-1\r\n"
+        } else {
+            b"_\r\n"
+        });
     }
 
     /// A null array.
     pub fn null_array(&mut self) {
-        self.out
-            .extend_from_slice(if self.is_old() { b"*-1\r\n" } else { b"_\r\n" });
+        self.out.extend_from_slice(if self.is_resp2() {
+            b"*-1\r\n"
+        } else {
+            b"_\r\n"
+        });
     }
 
     /// An array header. The elements follow.
@@ -150,7 +156,7 @@ impl<'a> Reply<'a> {
 
     /// A map header. The keys and values follow.
     pub fn map(&mut self, pairs: usize) {
-        match self.is_old() {
+        match self.is_resp2() {
             true => self.header(b'*', pairs as i64 * 2),
             false => self.header(b'%', pairs as i64),
         }
@@ -158,17 +164,17 @@ impl<'a> Reply<'a> {
 
     /// A set header. The elements follow.
     pub fn set(&mut self, length: usize) {
-        self.header(if self.is_old() { b'*' } else { b'~' }, length as i64);
+        self.header(if self.is_resp2() { b'*' } else { b'~' }, length as i64);
     }
 
     /// The header of an out-of-band push. The elements follow.
     pub fn push(&mut self, length: usize) {
-        self.header(if self.is_old() { b'*' } else { b'>' }, length as i64);
+        self.header(if self.is_resp2() { b'*' } else { b'>' }, length as i64);
     }
 
     /// A double.
     pub fn double(&mut self, number: f64) {
-        match self.is_old() {
+        match self.is_resp2() {
             true => self.text(number),
             false => {
                 self.write(format_args!(",{number}\r\n"));
@@ -177,8 +183,8 @@ impl<'a> Reply<'a> {
     }
 
     /// A boolean.
-    pub fn boolean(&mut self, yes: bool) {
-        let reply = match (self.is_old(), yes) {
+    pub fn boolean(&mut self, value: bool) {
+        let reply = match (self.is_resp2(), value) {
             (true, true) => b":1\r\n",
             (true, false) => b":0\r\n",
             (false, true) => b"#t\r\n",
@@ -189,7 +195,7 @@ impl<'a> Reply<'a> {
 
     /// A verbatim string: multi-line text for display.
     pub fn verbatim(&mut self, text: &str) {
-        if self.is_old() {
+        if self.is_resp2() {
             return self.bulk(text.as_bytes());
         }
         self.header(b'=', text.len() as i64 + 4);
@@ -210,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_beyond_the_end_is_counted_and_not_written() {
+    fn output_beyond_the_limit_is_counted_but_not_written() {
         let write = |reply: &mut Reply<'_>| {
             reply.array(3);
             reply.bulk(b"twelve bytes");
@@ -220,10 +226,10 @@ mod tests {
         let whole = written(Version::Resp2, write).len();
         for end in 0..=whole {
             let mut out = Vec::new();
-            let mut reply = Reply::new(&mut out, Version::Resp2).until(end);
+            let mut reply = Reply::new(&mut out, Version::Resp2).with_limit(end);
             write(&mut reply);
-            let left_out = reply.left_out();
-            assert!(out.len() <= end && out.len() + left_out == whole, "{end}");
+            let omitted = reply.omitted();
+            assert!(out.len() <= end && out.len() + omitted == whole, "{end}");
         }
     }
 

@@ -60,7 +60,7 @@ impl RocksStore {
 }
 
 impl RocksStore {
-    fn flush_within(&self, wait: bool) -> Result<(), StateError> {
+    fn flush_memtable(&self, wait: bool) -> Result<(), StateError> {
         self.deletions.store(0, Relaxed);
         let mut options = FlushOptions::default();
         options.set_wait(wait);
@@ -97,13 +97,13 @@ impl StateStore for RocksStore {
             .write_opt(writes, &self.unlogged)
             .map_err(state_error)?;
         if self.deletions.fetch_add(deletions, Relaxed) + deletions >= MAX_DELETIONS {
-            self.flush_within(false)?;
+            self.flush_memtable(false)?;
         }
         Ok(())
     }
 
     fn flush(&self) -> Result<(), StateError> {
-        self.flush_within(true)
+        self.flush_memtable(true)
     }
 
     fn view(&self) -> Result<Box<dyn Read>, StateError> {
@@ -123,7 +123,12 @@ impl Read for RocksStore {
         end: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
-        walk(self.db.raw_iterator_opt(up_to(end)), start, end, visit)
+        walk(
+            self.db.raw_iterator_opt(scan_options(end)),
+            start,
+            end,
+            visit,
+        )
     }
 }
 
@@ -152,7 +157,7 @@ impl Read for View {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
         walk(
-            self.borrow_dependent().raw_iterator_opt(up_to(end)),
+            self.borrow_dependent().raw_iterator_opt(scan_options(end)),
             start,
             end,
             visit,
@@ -161,7 +166,7 @@ impl Read for View {
 }
 
 /// Read options for a scan up to `end`. Checksum verification is the default, but is set explicitly because we rely on it.
-fn up_to(end: &[u8]) -> ReadOptions {
+fn scan_options(end: &[u8]) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_verify_checksums(true);
     options.set_iterate_upper_bound(end);

@@ -9,9 +9,9 @@ use rocksdb::{
 const CACHE_SHARD_BITS: i32 = 2;
 /// A table is compacted if it has this many tombstones within `DELETION_WINDOW` entries, or if they make up
 /// `DELETION_RATIO` of it. Tombstones slow down reads until they are compacted.
-const DELETIONS: usize = 256;
-const NEIGHBOURS: usize = 1024;
-const DELETED_PART: f64 = 0.5;
+const DELETION_TRIGGER: usize = 256;
+const DELETION_WINDOW: usize = 1024;
+const DELETION_RATIO: f64 = 0.5;
 
 /// Limits of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +57,11 @@ impl RocksOptions {
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_write_buffer_size(self.write_buffer_bytes);
         options.set_max_write_buffer_number(3);
-        options.add_compact_on_deletion_collector_factory(NEIGHBOURS, DELETIONS, DELETED_PART);
+        options.add_compact_on_deletion_collector_factory(
+            DELETION_WINDOW,
+            DELETION_TRIGGER,
+            DELETION_RATIO,
+        );
         options.set_max_open_files(self.max_open_files);
         options.set_max_background_jobs(2);
         options.set_bytes_per_sync(1 << 20);

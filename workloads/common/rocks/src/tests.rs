@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use quorate_store::conformance::{self, Rig};
+use quorate_store::conformance::{self, Fixture};
 use tempfile::TempDir;
 
 use super::*;
@@ -26,18 +26,18 @@ fn put(key: &str, value: &str) -> Batch {
 
 /// Simulates a process kill by copying the directory while the store is open. This does not simulate power loss: the
 /// lab's file system tests RocksDB's own syncs.
-struct Folders {
+struct DirFixture {
     root: TempDir,
-    life: u32,
+    generation: u32,
 }
 
-impl Folders {
+impl DirFixture {
     fn path(&self) -> PathBuf {
-        self.root.path().join(self.life.to_string())
+        self.root.path().join(self.generation.to_string())
     }
 }
 
-impl Rig for Folders {
+impl Fixture for DirFixture {
     type Store = RocksStore;
 
     fn open(&mut self) -> RocksStore {
@@ -46,7 +46,7 @@ impl Rig for Folders {
 
     fn crash(&mut self, store: RocksStore, _rng: &mut fastrand::Rng) {
         let from = self.path();
-        self.life += 1;
+        self.generation += 1;
         let to = self.path();
         // A compaction may be running, so copy until the files are stable.
         loop {
@@ -79,14 +79,14 @@ fn files(folder: &Path) -> BTreeMap<String, u64> {
 
 #[test]
 fn it_conforms() {
-    conformance::run(|| Folders {
+    conformance::run(|| DirFixture {
         root: tempfile::tempdir().unwrap(),
-        life: 0,
+        generation: 0,
     });
 }
 
 #[test]
-fn a_second_process_is_told() {
+fn second_open_reports_the_lock() {
     let folder = tempfile::tempdir().unwrap();
     let _first = RocksStore::open(folder.path(), &small()).unwrap();
     let second = RocksStore::open(folder.path(), &small()).unwrap_err();
@@ -247,7 +247,7 @@ fn skipped(store: &RocksStore) -> u64 {
 }
 
 #[test]
-fn a_read_of_what_was_deleted_is_cheap() {
+fn scan_skips_few_tombstones() {
     const KEYS: u32 = 100_000;
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions::default();
@@ -272,7 +272,10 @@ fn a_read_of_what_was_deleted_is_cheap() {
         if skipped <= bound {
             break;
         }
-        assert!(begun.elapsed().as_secs() < 60, "{skipped} deleted keys are skipped");
+        assert!(
+            begun.elapsed().as_secs() < 60,
+            "{skipped} deleted keys are skipped"
+        );
         std::thread::sleep(std::time::Duration::from_millis(50));
     }
     drop(store);

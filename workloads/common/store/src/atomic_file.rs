@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_told_and_absence_is_not_damage() {
+    fn corruption_is_reported_and_absence_is_not() {
         let disk = MemFs::default();
         let path = Path::new("identity");
         assert!(read(&disk, path).unwrap().is_none());

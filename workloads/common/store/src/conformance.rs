@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::state::{Batch, BatchWrite, Read, StateStore};
 
 /// A test fixture that opens and crashes a store on storage that outlives it.
-pub trait Rig {
+pub trait Fixture {
     /// The store under test.
     type Store: StateStore;
     /// Opens the store, as after a start of the process. The first time it is empty.
@@ -20,7 +20,7 @@ pub trait Rig {
 type Model = BTreeMap<Bytes, Bytes>;
 
 /// Runs the whole suite. `fresh` creates an empty fixture.
-pub fn run<R: Rig>(mut fresh: impl FnMut() -> R) {
+pub fn run<R: Fixture>(mut fresh: impl FnMut() -> R) {
     reads_and_writes(&mut fresh());
     ranges(&mut fresh());
     order_within_a_batch(&mut fresh());
@@ -86,7 +86,7 @@ fn value(store: &(impl Read + ?Sized), key: &str) -> Option<String> {
     }
 }
 
-fn reads_and_writes<R: Rig>(rig: &mut R) {
+fn reads_and_writes<R: Fixture>(rig: &mut R) {
     let store = rig.open();
     assert_eq!(value(&store, "a"), None);
     write(&store, [put("a", "1"), put("", "empty key"), put("b", "")]);
@@ -103,7 +103,7 @@ fn reads_and_writes<R: Rig>(rig: &mut R) {
     write(&store, []);
 }
 
-fn ranges<R: Rig>(rig: &mut R) {
+fn ranges<R: Fixture>(rig: &mut R) {
     let store = rig.open();
     write(&store, ["a", "b", "ba", "c", "d"].map(|key| put(key, key)));
     assert_eq!(
@@ -142,7 +142,7 @@ fn ranges<R: Rig>(rig: &mut R) {
     );
 }
 
-fn order_within_a_batch<R: Rig>(rig: &mut R) {
+fn order_within_a_batch<R: Fixture>(rig: &mut R) {
     let store = rig.open();
     write(&store, [put("k1", "old"), put("k2", "old")]);
     write(
@@ -158,7 +158,7 @@ fn order_within_a_batch<R: Rig>(rig: &mut R) {
     assert_eq!(all(&store), Model::from([(bytes("k2"), bytes("new"))]));
 }
 
-fn frozen_views<R: Rig>(rig: &mut R) {
+fn frozen_views<R: Fixture>(rig: &mut R) {
     let store = rig.open();
     write(&store, [put("a", "1"), put("b", "1")]);
     let Ok(view) = store.view() else {
@@ -181,7 +181,7 @@ fn frozen_views<R: Rig>(rig: &mut R) {
     );
 }
 
-fn views_outlive_the_store<R: Rig>(rig: &mut R) {
+fn views_outlive_the_store<R: Fixture>(rig: &mut R) {
     let store = rig.open();
     write(&store, [put("a", "1")]);
     let Ok(view) = store.view() else {
@@ -198,7 +198,7 @@ fn views_outlive_the_store<R: Rig>(rig: &mut R) {
     );
 }
 
-fn flushed_is_durable<R: Rig>(rig: &mut R) {
+fn flushed_is_durable<R: Fixture>(rig: &mut R) {
     let mut rng = fastrand::Rng::with_seed(1);
     let store = rig.open();
     write(&store, [put("a", "1"), put("b", "1")]);
@@ -210,7 +210,7 @@ fn flushed_is_durable<R: Rig>(rig: &mut R) {
 
 /// Runs random batches, flushes and crashes. After each crash the store must hold a prefix of the batches that includes
 /// all flushed ones.
-fn crashes_keep_a_prefix<R: Rig>(rig: &mut R, seed: u64) {
+fn crashes_keep_a_prefix<R: Fixture>(rig: &mut R, seed: u64) {
     let mut rng = fastrand::Rng::with_seed(seed);
     let mut model = Model::new();
     for life in 0..3 {

@@ -14,7 +14,8 @@ mod state;
 
 pub use fs::*;
 pub use log::{
-    LogError, LogOptions, NEWEST, Position, Recovered, SegmentLog, Synced, TornTail, Visit,
+    LogError, LogOptions, NEWEST, Position, Recovered, RecoveryPointFile, SegmentLog, TornTail,
+    Visit,
 };
 pub use map::MapStore;
 pub use mem::{DiskCounters, MemFs};

@@ -151,11 +151,11 @@ impl Read for View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conformance::{self, Rig};
+    use crate::conformance::{self, Fixture};
 
-    struct MapRig(MapStore);
+    struct MapFixture(MapStore);
 
-    impl Rig for MapRig {
+    impl Fixture for MapFixture {
         type Store = MapStore;
 
         fn open(&mut self) -> MapStore {
@@ -169,11 +169,11 @@ mod tests {
 
     #[test]
     fn it_conforms() {
-        conformance::run(|| MapRig(MapStore::default()));
+        conformance::run(|| MapFixture(MapStore::default()));
     }
 
     #[test]
-    fn damage_is_told() {
+    fn corruption_is_reported() {
         let store = MapStore::default();
         let view = store.view().unwrap();
         store.damage();

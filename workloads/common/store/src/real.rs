@@ -99,11 +99,11 @@ impl FileSystem for RealFs {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        none_is_fine(fs::remove_file(self.resolve(path)?))
+        ignore_not_found(fs::remove_file(self.resolve(path)?))
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        none_is_fine(fs::remove_dir_all(self.resolve(path)?))
+        ignore_not_found(fs::remove_dir_all(self.resolve(path)?))
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
@@ -136,7 +136,7 @@ fn sync_folder(path: &Path) -> io::Result<()> {
     fs::File::open(path)?.sync_all()
 }
 
-fn none_is_fine(result: io::Result<()>) -> io::Result<()> {
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         other => other,

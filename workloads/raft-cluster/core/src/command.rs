@@ -76,7 +76,7 @@ impl Operation {
 
 /// Why a command is invalid. The check is deterministic, so every member rejects the command and changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Invalid {
+pub enum InvalidCommand {
     /// The bytes are not a command that this version knows.
     #[error("the command cannot be decoded: {0}")]
     Undecodable(String),
@@ -85,7 +85,7 @@ pub enum Invalid {
     Empty,
     /// A key is written twice.
     #[error("operation {0} writes a key that an earlier operation writes")]
-    WrittenTwice(usize),
+    DuplicateKey(usize),
 }
 
 impl Command {
@@ -113,11 +113,11 @@ impl Command {
     }
 
     /// Decodes and validates arbitrary bytes. Zero-copy for `Bytes`.
-    pub fn decode(bytes: impl Buf) -> Result<Self, Invalid> {
+    pub fn decode(bytes: impl Buf) -> Result<Self, InvalidCommand> {
         let command = wire::Command::decode(bytes)
-            .map_err(|error| Invalid::Undecodable(error.to_string()))?;
+            .map_err(|error| InvalidCommand::Undecodable(error.to_string()))?;
         let Some(wire::Kind::Batch(batch)) = command.kind else {
-            return Err(Invalid::Undecodable("its kind is not known".into()));
+            return Err(InvalidCommand::Undecodable("its kind is not known".into()));
         };
         let command = Self {
             conditions: batch
@@ -137,9 +137,9 @@ impl Command {
     }
 
     /// Checks that the command is not empty and writes no key twice.
-    pub fn check(&self) -> Result<(), Invalid> {
+    pub fn check(&self) -> Result<(), InvalidCommand> {
         if self.conditions.is_empty() && self.operations.is_empty() {
-            return Err(Invalid::Empty);
+            return Err(InvalidCommand::Empty);
         }
         let mut written = BTreeSet::new();
         match self
@@ -147,7 +147,7 @@ impl Command {
             .iter()
             .position(|operation| !written.insert(operation.key()))
         {
-            Some(at) => Err(Invalid::WrittenTwice(at)),
+            Some(at) => Err(InvalidCommand::DuplicateKey(at)),
             None => Ok(()),
         }
     }
@@ -168,14 +168,18 @@ impl From<&Condition> for wire::Condition {
 }
 
 impl TryFrom<wire::Condition> for Condition {
-    type Error = Invalid;
+    type Error = InvalidCommand;
 
-    fn try_from(condition: wire::Condition) -> Result<Self, Invalid> {
+    fn try_from(condition: wire::Condition) -> Result<Self, InvalidCommand> {
         let expect = match condition.expect {
             Some(wire::Expect::Exists(true)) => Expect::Exists,
             Some(wire::Expect::Exists(false)) => Expect::Missing,
             Some(wire::Expect::Revision(revision)) => Expect::Revision(revision),
-            None => return Err(Invalid::Undecodable("a condition is not known".into())),
+            None => {
+                return Err(InvalidCommand::Undecodable(
+                    "a condition is not known".into(),
+                ));
+            }
         };
         Ok(Self {
             key: condition.key,
@@ -197,16 +201,18 @@ impl From<&Operation> for wire::Operation {
 }
 
 impl TryFrom<wire::Operation> for Operation {
-    type Error = Invalid;
+    type Error = InvalidCommand;
 
-    fn try_from(operation: wire::Operation) -> Result<Self, Invalid> {
+    fn try_from(operation: wire::Operation) -> Result<Self, InvalidCommand> {
         match operation.operate {
             Some(wire::Operate::Put(put)) => Ok(Self::Put {
                 key: put.key,
                 value: put.value,
             }),
             Some(wire::Operate::Delete(delete)) => Ok(Self::Delete { key: delete.key }),
-            None => Err(Invalid::Undecodable("an operation is not known".into())),
+            None => Err(InvalidCommand::Undecodable(
+                "an operation is not known".into(),
+            )),
         }
     }
 }
@@ -290,7 +296,7 @@ mod tests {
     use crate::model::command;
 
     #[test]
-    fn a_condition_is_judged_on_presence_and_revision() {
+    fn conditions_compare_existence_and_revision() {
         let table = [
             (Expect::Missing, None, true),
             (Expect::Missing, Some(3), false),
@@ -319,15 +325,15 @@ mod tests {
             operations: vec![put, Operation::Delete { key }],
             single: false,
         };
-        assert_eq!(command.check(), Err(Invalid::WrittenTwice(1)));
+        assert_eq!(command.check(), Err(InvalidCommand::DuplicateKey(1)));
         assert_eq!(
             Command::decode(command.encode()),
-            Err(Invalid::WrittenTwice(1))
+            Err(InvalidCommand::DuplicateKey(1))
         );
     }
 
     #[test]
-    fn a_batch_of_one_is_not_the_request_for_one_key() {
+    fn batch_of_one_differs_from_a_single_key_request() {
         let key = Bytes::from_static(b"k");
         let single = Command::single(vec![], Operation::Delete { key });
         let batch = Command {
@@ -339,20 +345,20 @@ mod tests {
     }
 
     #[test]
-    fn nothing_at_all_is_invalid() {
+    fn empty_command_is_invalid() {
         assert!(matches!(
             Command::decode(&b""[..]),
-            Err(Invalid::Undecodable(_))
+            Err(InvalidCommand::Undecodable(_))
         ));
         assert_eq!(
             Command::decode(Command::default().encode()),
-            Err(Invalid::Empty)
+            Err(InvalidCommand::Empty)
         );
     }
 
     proptest! {
         #[test]
-        fn what_is_encoded_is_decoded(command in command()) {
+        fn commands_round_trip(command in command()) {
             prop_assert_eq!(Command::decode(command.encode()), command.check().map(|()| command));
         }
 

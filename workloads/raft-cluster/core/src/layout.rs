@@ -26,7 +26,7 @@ pub(crate) fn decode_revision(stored: Option<&[u8]>) -> Result<u64, StateError> 
 }
 
 /// The exclusive end of a prefix range (etcd's `range_end`). `None` if every byte is 255.
-pub(crate) fn successor(prefix: &[u8]) -> Option<Bytes> {
+pub(crate) fn prefix_end(prefix: &[u8]) -> Option<Bytes> {
     let keep = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=keep].to_vec();
     end[keep] += 1;
@@ -40,11 +40,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_successor_drops_full_bytes() {
-        assert_eq!(successor(b"ab").unwrap(), &b"ac"[..]);
-        assert_eq!(successor(b"a\xff\xff").unwrap(), &b"b"[..]);
-        assert_eq!(successor(b"\xff"), None);
-        assert_eq!(successor(b""), None);
+    fn prefix_end_drops_trailing_ff_bytes() {
+        assert_eq!(prefix_end(b"ab").unwrap(), &b"ac"[..]);
+        assert_eq!(prefix_end(b"a\xff\xff").unwrap(), &b"b"[..]);
+        assert_eq!(prefix_end(b"\xff"), None);
+        assert_eq!(prefix_end(b""), None);
     }
 
     proptest! {
@@ -53,7 +53,7 @@ mod tests {
             prefix in prop::collection::vec(prop::sample::select(vec![0u8, 1, 254, 255]), 1..4),
             key in prop::collection::vec(prop::sample::select(vec![0u8, 1, 254, 255]), 0..6),
         ) {
-            let inside = key >= prefix && successor(&prefix).is_none_or(|end| key < end.to_vec());
+            let inside = key >= prefix && prefix_end(&prefix).is_none_or(|end| key < end.to_vec());
             prop_assert_eq!(inside, key.starts_with(&prefix));
         }
     }

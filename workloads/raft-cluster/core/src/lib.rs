@@ -4,17 +4,17 @@
 //! `create_revision`, a `mod_revision` and a `version`, so that etcd's protocol could be served from the same commands.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod answer;
 mod command;
 mod layout;
 mod machine;
 #[cfg(test)]
 mod model;
 mod record;
+mod response;
 mod view;
 
-pub use answer::{Answer, Applied, Failed, OperationResult, Verdict};
-pub use command::{Command, Condition, Expect, Invalid, Operation};
+pub use command::{Command, Condition, Expect, InvalidCommand, Operation};
 pub use machine::KeyValue;
 pub use record::Record;
+pub use response::{Applied, CommandResponse, Failed, OperationResult, Verdict};
 pub use view::{Entry, Page, PageQuery, View};

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use quorate_group_core::{StateMachine, Txn};
 use quorate_store::StateError;
 
-use crate::answer::{Answer, Applied, Failed, OperationResult, Verdict};
 use crate::command::{Command, Operation};
 use crate::layout::{REVISION, decode_revision, record_key};
 use crate::record::Record;
+use crate::response::{Applied, CommandResponse, Failed, OperationResult, Verdict};
 
 /// The state machine of a RaftCluster.
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,19 +45,19 @@ impl Table for Txn<'_, '_> {
     }
 }
 
-pub(crate) fn apply(txn: &mut impl Table, command: Bytes) -> Result<Answer, StateError> {
+pub(crate) fn apply(txn: &mut impl Table, command: Bytes) -> Result<CommandResponse, StateError> {
     let revision = decode_revision(txn.get(REVISION)?.as_deref())?;
     let command = match Command::decode(command) {
         Ok(command) => command,
         Err(invalid) => {
-            return Ok(Answer::new(
+            return Ok(CommandResponse::new(
                 revision,
                 Verdict::Rejected(invalid.to_string()),
             ));
         }
     };
     if let Some(failed) = first_failed(txn, &command)? {
-        return Ok(Answer::new(revision, Verdict::Failed(failed)));
+        return Ok(CommandResponse::new(revision, Verdict::Failed(failed)));
     }
     let mut changed = false;
     let mut results = Vec::with_capacity(command.operations.len());
@@ -72,7 +72,10 @@ pub(crate) fn apply(txn: &mut impl Table, command: Bytes) -> Result<Answer, Stat
     if changed {
         txn.put(REVISION, Bytes::copy_from_slice(&revision.to_be_bytes()));
     }
-    Ok(Answer::new(revision, Verdict::Applied(Applied { results })))
+    Ok(CommandResponse::new(
+        revision,
+        Verdict::Applied(Applied { results }),
+    ))
 }
 
 /// Finds the first failing condition. All are evaluated before any write.
@@ -149,7 +152,7 @@ mod tests {
         conditions: Vec<Condition>,
         operations: Vec<Operation>,
     ) -> (u64, Verdict) {
-        let answer = apply(
+        let response = apply(
             stored,
             Command {
                 conditions,
@@ -159,7 +162,7 @@ mod tests {
             .encode(),
         )
         .unwrap();
-        (answer.revision, answer.verdict.unwrap())
+        (response.revision, response.verdict.unwrap())
     }
 
     fn applied(previous: &[u64]) -> Verdict {
@@ -205,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn all_conditions_are_judged_before_any_write() {
+    fn all_conditions_are_checked_before_any_write() {
         let stored = &mut Stored::default();
         run(stored, vec![], vec![put("a", "1")]);
         let failed = Verdict::Failed(Failed {
@@ -230,22 +233,22 @@ mod tests {
         let stored = &mut Stored::default();
         run(stored, vec![], vec![put("a", "1")]);
         for command in [&b""[..], b"\xff\xff", &Command::default().encode()] {
-            let answer = apply(stored, Bytes::copy_from_slice(command)).unwrap();
+            let response = apply(stored, Bytes::copy_from_slice(command)).unwrap();
             assert!(
                 matches!(
-                    answer,
-                    Answer {
+                    response,
+                    CommandResponse {
                         revision: 1,
                         verdict: Some(Verdict::Rejected(_))
                     }
                 ),
-                "{answer:?}"
+                "{response:?}"
             );
         }
     }
 
     #[test]
-    fn damage_is_no_answer() {
+    fn corrupt_record_is_an_error() {
         let stored = &mut Stored::default();
         stored.put(&record_key(b"a"), Bytes::from_static(b"\xff"));
         assert!(matches!(
@@ -256,7 +259,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_does_what_the_naive_model_does(commands in prop::collection::vec(command(), 1..40)) {
+        fn agrees_with_the_model(commands in prop::collection::vec(command(), 1..40)) {
             let (mut stored, mut model) = (Stored::default(), Model::default());
             for command in commands {
                 let answer = apply(&mut stored, command.encode()).unwrap();

@@ -10,8 +10,8 @@ use quorate_store::{Read, StateError};
 use crate::machine::Table;
 use crate::view::View;
 use crate::{
-    Answer, Applied, Command, Condition, Expect, Failed, Operation, OperationResult, Record,
-    Verdict,
+    Applied, Command, CommandResponse, Condition, Expect, Failed, Operation, OperationResult,
+    Record, Verdict,
 };
 
 /// The reference model.
@@ -22,9 +22,9 @@ pub(crate) struct Model {
 }
 
 impl Model {
-    pub(crate) fn apply(&mut self, command: &Command) -> Answer {
+    pub(crate) fn apply(&mut self, command: &Command) -> CommandResponse {
         if let Err(invalid) = command.check() {
-            return Answer::new(self.revision, Verdict::Rejected(invalid.to_string()));
+            return CommandResponse::new(self.revision, Verdict::Rejected(invalid.to_string()));
         }
         let found = |key: &Bytes| {
             self.records
@@ -38,7 +38,7 @@ impl Model {
                 Expect::Revision(revision) => found(key) == *revision && *revision != 0,
             };
             if !holds {
-                return Answer::new(
+                return CommandResponse::new(
                     self.revision,
                     Verdict::Failed(Failed {
                         condition: at as u32,
@@ -76,7 +76,7 @@ impl Model {
                 }
             }
         }
-        Answer::new(self.revision, Verdict::Applied(Applied { results }))
+        CommandResponse::new(self.revision, Verdict::Applied(Applied { results }))
     }
 }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_group_core::{GroupId, machine_prefix};
 use quorate_store::{Read, StateError};
 
-use crate::layout::{RECORDS, REVISION, decode_revision, record_key, successor};
+use crate::layout::{RECORDS, REVISION, decode_revision, prefix_end, record_key};
 use crate::record::Record;
 
 /// Read access to a group's records. To get a record and the revision consistently, read both from one snapshot.
@@ -57,13 +57,13 @@ impl<'a> View<'a> {
 
     /// The revision of the last command that changed something; 0 at first.
     pub fn revision(&self) -> Result<u64, StateError> {
-        decode_revision(self.read.get(&self.at(REVISION))?.as_deref())
+        decode_revision(self.read.get(&self.storage_key(REVISION))?.as_deref())
     }
 
     /// The record of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Record>, StateError> {
         self.read
-            .get(&self.at(&record_key(key)))?
+            .get(&self.storage_key(&record_key(key)))?
             .map(Record::from_bytes)
             .transpose()
     }
@@ -74,11 +74,12 @@ impl<'a> View<'a> {
             revision: self.revision()?,
             ..Page::default()
         };
-        let all = self.at(&[RECORDS]);
-        let start = self.at(&record_key((&query.start).max(&query.prefix)));
-        let end = successor(&self.at(&record_key(&query.prefix))).filter(|end| start[..] < end[..]);
+        let all = self.storage_key(&[RECORDS]);
+        let start = self.storage_key(&record_key((&query.start).max(&query.prefix)));
+        let end = prefix_end(&self.storage_key(&record_key(&query.prefix)))
+            .filter(|end| start[..] < end[..]);
         let Some(end) = end else { return Ok(page) };
-        let (mut bytes, mut damage) = (0, None);
+        let (mut bytes, mut corruption) = (0, None);
         self.read.scan(&start, &end, &mut |key, value| {
             let key = Bytes::copy_from_slice(&key[all.len().min(key.len())..]);
             bytes += key.len() + value.len();
@@ -90,14 +91,14 @@ impl<'a> View<'a> {
             }
             match Record::from_bytes(Bytes::copy_from_slice(value)) {
                 Ok(record) => page.entries.push(Entry { key, record }),
-                Err(error) => damage = Some(error),
+                Err(error) => corruption = Some(error),
             }
-            damage.is_none()
+            corruption.is_none()
         })?;
-        damage.map_or(Ok(page), Err)
+        corruption.map_or(Ok(page), Err)
     }
 
-    fn at(&self, key: &[u8]) -> Vec<u8> {
+    fn storage_key(&self, key: &[u8]) -> Vec<u8> {
         [&self.prefix[..], key].concat()
     }
 }
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_of_full_bytes_has_an_end() {
+    fn prefix_of_ff_bytes_has_an_end() {
         let stored = stored(&[b"\xfe", b"\xff", b"\xff\xff", b"\xff\xff\x01"]);
         let page = stored.view(|view| view.page(&query(b"\xff\xff", b"", 9)));
         assert_eq!(keys(&page), [&b"\xff\xff"[..], b"\xff\xff\x01"]);
@@ -194,7 +195,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pages_put_together_are_what_the_model_holds(
+        fn pages_concatenate_to_the_models_range(
             commands in prop::collection::vec(command(), 1..20),
             prefix in key(), start in key(), limit in 1usize..5, bytes in 1usize..30,
         ) {

@@ -14,13 +14,13 @@ pub struct Build {
     /// The highest feature level that it knows (DESIGN, section 4).
     pub feature_level: u32,
     /// Wraps the disk.
-    pub seam: fn(Disk) -> Disk,
+    pub wrap_disk: fn(Disk) -> Disk,
     /// Wraps the client routes.
-    pub answers: fn(Router) -> Router,
+    pub wrap_routes: fn(Router) -> Router,
     /// If set, the member is never ready, for this reason.
     pub unready: Option<&'static str>,
     /// Whether it uses a wrong cluster ID, so that its peers reject it.
-    pub is_stranger: bool,
+    pub has_wrong_cluster_id: bool,
 }
 
 impl Default for Build {
@@ -28,10 +28,10 @@ impl Default for Build {
         Self {
             version: VERSION,
             feature_level: 1,
-            seam: |disk| disk,
-            answers: |routes| routes,
+            wrap_disk: |disk| disk,
+            wrap_routes: |routes| routes,
             unready: None,
-            is_stranger: false,
+            has_wrong_cluster_id: false,
         }
     }
 }

@@ -24,7 +24,7 @@ use quorate_group::GroupAccess;
 use quorate_group_core::{Refused, Reply, Request};
 use quorate_node::http::admission::Admission;
 use quorate_node::http::body;
-use quorate_node::http::problem::{Refusal, no_such_method, no_such_path};
+use quorate_node::http::problem::{ApiError, no_such_method, no_such_path};
 use quorate_node::resolve::{Resolver, split};
 use tokio::sync::Semaphore;
 
@@ -36,7 +36,7 @@ pub const REVISION: HeaderName = HeaderName::from_static("quorate-revision");
 pub const MAX_AGE: HeaderName = HeaderName::from_static("quorate-max-age-ms");
 
 /// Added to the request timeout. The group enforces that timeout itself, so this is only a backstop.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT_GRACE: Duration = Duration::from_secs(1);
 
 /// What the handlers share.
 pub struct Api<G> {
@@ -44,21 +44,21 @@ pub struct Api<G> {
     settings: MemberSettings,
     admission: Admission,
     /// Limits concurrent range scans.
-    walks: Arc<Semaphore>,
-    names: Resolver,
+    scan_permits: Arc<Semaphore>,
+    resolver: Resolver,
 }
 
 impl<G: GroupAccess> Api<G> {
     /// The API of a group.
     pub fn new(group: G, settings: MemberSettings) -> Self {
         let admission = Admission::new(settings.max_pending_requests, settings.max_pending_bytes);
-        let names = Resolver::new(settings.hosts_file.clone());
+        let resolver = Resolver::new(settings.hosts_file.clone());
         Self {
             group,
             settings,
             admission,
-            walks: Arc::new(Semaphore::new(walks())),
-            names,
+            scan_permits: Arc::new(Semaphore::new(max_concurrent_scans())),
+            resolver,
         }
     }
 
@@ -91,9 +91,9 @@ impl<G: GroupAccess> Api<G> {
     }
 
     /// Sends a request to the group. A timeout yields `Reply::Unknown`. After a failure, also returns the leader's URL if known.
-    async fn ask(&self, request: Request) -> (Reply, Option<String>) {
-        let patience = self.settings.request_timeout() + PATIENCE;
-        let reply = tokio::time::timeout(patience, self.group.request(request))
+    async fn request(&self, request: Request) -> (Reply, Option<String>) {
+        let timeout = self.settings.request_timeout() + TIMEOUT_GRACE;
+        let reply = tokio::time::timeout(timeout, self.group.request(request))
             .await
             .unwrap_or(Reply::Unknown);
         let leader = match &reply {
@@ -110,7 +110,7 @@ impl<G: GroupAccess> Api<G> {
         let member = self.group.leader(why)?;
         let port = self.settings.client_port;
         let (name, _) = split(&member.address).ok()?;
-        let host = match self.names.in_hosts_file(name) {
+        let host = match self.resolver.in_hosts_file(name) {
             Some(address) => SocketAddr::new(address, port).to_string(),
             None => format!("{name}:{port}"),
         };
@@ -128,21 +128,21 @@ impl<G: GroupAccess> Api<G> {
         body: axum::body::Body,
         limit: usize,
         limit_name: &str,
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<Bytes, ApiError> {
         body::read(body, self.settings.request_timeout(), limit, limit_name).await
     }
 }
 
 /// Scans may use half of the processors. The rest stay free for Raft.
-fn walks() -> usize {
+fn max_concurrent_scans() -> usize {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     (processors / 2).max(1)
 }
 
-async fn path_fallback(uri: Uri) -> Refusal {
+async fn path_fallback(uri: Uri) -> ApiError {
     no_such_path(uri.path(), "/kv/{key}, /kv, /kv:batch and /sessions")
 }
 
-async fn method_fallback(method: Method) -> Refusal {
+async fn method_fallback(method: Method) -> ApiError {
     no_such_method(method.as_str())
 }

@@ -7,7 +7,7 @@ mod http;
 mod member;
 mod program;
 mod settings;
-mod vitals;
+mod status;
 
 pub use build::Build;
 pub use program::start;

@@ -6,14 +6,16 @@ use std::time::Duration;
 use anyhow::Context;
 use quorate_group::admin::Admin;
 use quorate_group::data::{self, Data};
-use quorate_group::life::{pulse, until_stopped};
+use quorate_group::lifecycle::{probe_liveness, until_stopped};
 use quorate_group::{GroupVitals, Handle, Options, TransportLimits};
 use quorate_group_core::Config;
-use quorate_node::about::About;
-use quorate_node::conn::Demand;
-use quorate_node::descriptors::{Descriptors, TooFew};
-use quorate_node::faces::{FEW_CONNECTIONS, FEW_DESCRIPTORS, Face, Faces};
+use quorate_node::conn::ClientAuth;
+use quorate_node::fd_limit::{FdLimit, FdLimitTooLow};
 use quorate_node::health::{Health, Heartbeat};
+use quorate_node::http_listeners::{
+    ADMIN_MAX_CONNECTIONS, ADMIN_MAX_FDS, HttpListener, HttpListeners,
+};
+use quorate_node::member_info::MemberInfo;
 use quorate_node::resolve::{Resolver, split};
 use quorate_node::shutdown::on_signal;
 use quorate_node::tls::{self, Tls};
@@ -28,7 +30,7 @@ use crate::GROUP;
 use crate::build::Build;
 use crate::http::Api;
 use crate::settings::MemberSettings;
-use crate::vitals::MemberVitals;
+use crate::status::StatusReporter;
 
 /// The kind of resource that the member belongs to.
 const KIND: &str = "RaftCluster";
@@ -61,24 +63,24 @@ impl Listeners {
 
 /// The division of the process's file descriptors.
 #[derive(Clone, Copy)]
-struct Room {
+struct FdBudget {
     tables: usize,
     peers: usize,
     clients: usize,
 }
 
-impl Room {
-    fn of(settings: &MemberSettings) -> Result<Self, TooFew> {
-        let descriptors = Descriptors::claim();
+impl FdBudget {
+    fn new(settings: &MemberSettings) -> Result<Self, FdLimitTooLow> {
+        let descriptors = FdLimit::raise();
         let tables = usize::try_from(RocksOptions::default().max_open_files).unwrap_or_default();
-        let tables = descriptors.part(tables, 4);
-        let peers = descriptors.part(TransportLimits::default().incoming_connections, 8);
+        let tables = descriptors.share(tables, 4);
+        let peers = descriptors.share(TransportLimits::default().incoming_connections, 8);
         // The admin and health listeners.
-        let promised = tables + peers + 2 * FEW_DESCRIPTORS;
+        let reserved = tables + peers + 2 * ADMIN_MAX_FDS;
         Ok(Self {
             tables,
             peers,
-            clients: descriptors.clients(promised, settings.max_connections)?,
+            clients: descriptors.max_clients(reserved, settings.max_connections)?,
         })
     }
 }
@@ -90,13 +92,13 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     let (host, _) = split(&settings.peer_address)?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[host])?;
     let listeners = Listeners::open(&settings).await?;
-    let room = Room::of(&settings)?;
+    let fd_budget = FdBudget::new(&settings)?;
     let opened = settings.clone();
-    let data = tokio::task::spawn_blocking(move || open_data(&opened, build, room)).await??;
+    let data = tokio::task::spawn_blocking(move || open_data(&opened, build, fd_budget)).await??;
     let registry = metrics::registry(KIND, build.version)?;
     tracing::info!(version = build.version, name = settings.name, cluster = settings.cluster, incarnation = %data.disks.identity.id, "starting");
     let (handle, running) = quorate_group::start(
-        options(&settings, build, tls.clone(), room),
+        options(&settings, build, tls.clone(), fd_budget),
         data.disks.clone(),
         Arc::new(KeyValue),
         listeners.peer,
@@ -110,54 +112,61 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
 
     let heartbeat = Heartbeat::default();
     let health = Health {
-        member: vitals(&settings, build, tls.clone(), &handle, stop.clone()),
+        member: status_reporter(&settings, build, tls.clone(), &handle, stop.clone()),
         heartbeat: heartbeat.clone(),
         stalled_after: STALLED_AFTER,
         registry: registry.clone(),
     };
     let group = handle.group(GROUP);
-    let faces = Faces::new(tls, &registry, stop.clone())?;
-    faces.serve(Face {
+    let http_listeners = HttpListeners::new(tls, &registry, stop.clone())?;
+    http_listeners.serve(HttpListener {
         name: "client",
         listener: listeners.client,
-        demand: Demand::Nothing,
-        callers: settings.callers(),
-        max_connections: room.clients,
-        routes: (build.answers)(Api::new(group.clone(), settings.clone()).routes()),
+        client_auth: ClientAuth::Disabled,
+        origin_policy: settings.origin_policy(),
+        max_connections: fd_budget.clients,
+        routes: (build.wrap_routes)(Api::new(group.clone(), settings.clone()).routes()),
     });
-    faces.serve(Face {
+    http_listeners.serve(HttpListener {
         name: "admin",
         listener: listeners.admin,
-        demand: Demand::Certificate,
-        callers: settings.callers(),
-        max_connections: FEW_CONNECTIONS,
+        client_auth: ClientAuth::Required,
+        origin_policy: settings.origin_policy(),
+        max_connections: ADMIN_MAX_CONNECTIONS,
         routes: Admin::new(group, settings.request_timeout() * 2).routes(),
     });
-    faces.serve_health(listeners.health, health.router());
-    tokio::spawn(pulse(handle.clone(), GROUP, heartbeat));
-    until_stopped(handle, running, &faces, &stop, settings.drain_timeout()).await
+    http_listeners.serve_health(listeners.health, health.router());
+    tokio::spawn(probe_liveness(handle.clone(), GROUP, heartbeat));
+    until_stopped(
+        handle,
+        running,
+        &http_listeners,
+        &stop,
+        settings.drain_timeout(),
+    )
+    .await
 }
 
 /// Opens the data directory. Blocks.
-fn open_data(settings: &MemberSettings, build: Build, room: Room) -> anyhow::Result<Data> {
+fn open_data(settings: &MemberSettings, build: Build, fd_budget: FdBudget) -> anyhow::Result<Data> {
     let options = RocksOptions {
-        max_open_files: i32::try_from(room.tables)?,
+        max_open_files: i32::try_from(fd_budget.tables)?,
         ..RocksOptions::default()
     };
     let (cluster, name) = (&settings.cluster, &settings.name);
-    data::open(&settings.data_dir, cluster, name, build.seam, |dir| {
+    data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
         Ok(Arc::new(RocksStore::open(dir, &options)?))
     })
 }
 
-fn vitals(
+fn status_reporter(
     settings: &MemberSettings,
     build: Build,
     tls: Option<Arc<Tls>>,
     handle: &Handle,
     stop: CancellationToken,
-) -> MemberVitals {
-    let about = About {
+) -> StatusReporter {
+    let info = MemberInfo {
         kind: KIND,
         version: build.version,
         feature_level: build.feature_level,
@@ -166,15 +175,23 @@ fn vitals(
         tls,
     };
     let vitals = GroupVitals {
-        about,
+        about: info,
         group: GROUP,
         groups: handle.status(),
         stop,
     };
-    MemberVitals { vitals, build }
+    StatusReporter {
+        group: vitals,
+        build,
+    }
 }
 
-fn options(settings: &MemberSettings, build: Build, tls: Option<Arc<Tls>>, room: Room) -> Options {
+fn options(
+    settings: &MemberSettings,
+    build: Build,
+    tls: Option<Arc<Tls>>,
+    fd_budget: FdBudget,
+) -> Options {
     let contact = Contact {
         name: settings.name.clone(),
         address: settings.peer_address.clone(),
@@ -194,7 +211,7 @@ fn options(settings: &MemberSettings, build: Build, tls: Option<Arc<Tls>>, room:
         ..Config::new(contact, fastrand::u64(..))
     };
     let mut cluster = settings.cluster.clone();
-    if build.is_stranger {
+    if build.has_wrong_cluster_id {
         cluster += "-of-another";
     }
     Options {
@@ -202,7 +219,7 @@ fn options(settings: &MemberSettings, build: Build, tls: Option<Arc<Tls>>, room:
         tls,
         free_space_reserve_bytes: settings.free_space_reserve_bytes,
         transport: TransportLimits {
-            incoming_connections: room.peers,
+            incoming_connections: fd_budget.peers,
             ..TransportLimits::default()
         },
         ..Options::new(cluster, core, settings.bind_address)

@@ -4,9 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_node::address::{own_names, peer_address_fault};
-use quorate_node::config::{Faults, Settings, check_limits, check_member};
-use quorate_node::http::callers::Callers;
+use quorate_node::address::{own_names, peer_address_error};
+use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
+use quorate_node::http::origin_policy::OriginPolicy;
 use quorate_node::patterns::Patterns;
 use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::raft_cluster as limits;
@@ -137,13 +137,13 @@ impl MemberSettings {
     }
 
     /// The accepted hosts and origins. Without TLS, only the member's own names and `allowed_hosts` are accepted.
-    pub fn callers(&self) -> Callers {
+    pub fn origin_policy(&self) -> OriginPolicy {
         let origins = self.allowed_origins.clone();
         if self.tls_dir.is_some() {
-            return Callers::of_any_name(origins);
+            return OriginPolicy::any_host(origins);
         }
         let names = own_names(&self.name, &self.peer_address);
-        Callers::of(names, self.allowed_hosts.clone(), origins)
+        OriginPolicy::new(names, self.allowed_hosts.clone(), origins)
     }
 
     /// The request timeout.
@@ -158,7 +158,7 @@ impl MemberSettings {
 }
 
 impl Settings for MemberSettings {
-    fn check(&self, faults: &mut Faults) {
+    fn check(&self, faults: &mut ConfigErrors) {
         let ports = [
             ("client_port", self.client_port),
             ("peer_port", self.peer_port),
@@ -167,13 +167,13 @@ impl Settings for MemberSettings {
         ];
         let names = (self.cluster.as_str(), self.name.as_str());
         check_member(names, self.bind_address, &ports, faults);
-        if let Some(fault) = peer_address_fault(&self.peer_address) {
+        if let Some(fault) = peer_address_error(&self.peer_address) {
             faults.add("peer_address", fault);
         }
-        if let Some(fault) = self.allowed_hosts.host_fault() {
+        if let Some(fault) = self.allowed_hosts.host_error() {
             faults.add("allowed_hosts", fault);
         }
-        if let Some(fault) = self.allowed_origins.origin_fault() {
+        if let Some(fault) = self.allowed_origins.origin_error() {
             faults.add("allowed_origins", fault);
         }
         check_limits(self, &limits::LIMITS, &limits::RELATIONS, faults);
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_must_be_given_is_enough() {
+    fn required_settings_are_enough() {
         let Loaded::Run(settings) = load(&[]).unwrap() else {
             panic!("nothing to print")
         };
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_named() {
+    fn invalid_settings_are_named() {
         let table: [(&[&str], &str); 11] = [
             (&["--admin-port=7070"], "--admin-port"),
             (&["--client-port=0"], "must not be 0"),
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn every_limit_is_the_one_of_its_row() {
+    fn settings_match_the_limits_table() {
         let Loaded::Run(settings) = load(&[]).unwrap() else {
             panic!("nothing to print")
         };

@@ -6,8 +6,8 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use quorate_rate_limiter_core::{
-    Act, Algorithm, Ask, Condition, Counters, Effect, Micros, OnPartition, Purpose, Quota, Rule,
-    Rules, Sharing, Test, Unit,
+    Action, Algorithm, Condition, Counters, DecisionMode, Descriptor, Effect, Matcher, Micros,
+    OnPartition, Quota, Rule, Rules, Sharing, Unit,
 };
 
 const CLIENTS: usize = 10_000;
@@ -25,20 +25,20 @@ fn main() {
         let begun = Instant::now();
         for at in 0..DECISIONS {
             let (address, path) = &clients[at % CLIENTS];
-            let ask = Ask {
+            let ask = Descriptor {
                 domain: "shop",
                 entries: &[
                     ("remote_address", address.as_str()),
                     ("path", path.as_str()),
                 ],
                 cost: 1,
-                act: Act::Take,
-                own: None,
+                action: Action::Consume,
+                limit_override: None,
             };
             let mut claims = Vec::with_capacity(1);
             rules.claim(0, &ask, &mut claims);
             let now = 1_700_000_000_000_000 + at as Micros;
-            black_box(counters.decide(&claims, Purpose::Decide, now));
+            black_box(counters.decide(&claims, DecisionMode::Decide, now));
         }
         let nanos = begun.elapsed().as_nanos() / DECISIONS as u128;
         println!("{count:5}  {nanos}");
@@ -51,7 +51,7 @@ fn rule(at: usize) -> Rule {
         domain: None,
         when: vec![Condition {
             key: "path".into(),
-            test: Test::Is(format!("/{at}")),
+            matcher: Matcher::Exact(format!("/{at}")),
         }],
         by: vec!["remote_address".into()],
         by_network: None,

@@ -17,16 +17,16 @@ use crate::Micros;
 use crate::codec::{Malformed, Reader};
 
 const FILE: &str = "counters";
-const NEXT: &str = "counters.tmp";
-const HEAD: [u8; 12] = *b"QUORATEC\0\0\0\x01";
+const TEMP_FILE: &str = "counters.tmp";
+const HEADER: [u8; 12] = *b"QUORATEC\0\0\0\x01";
 
 /// The checkpoint file on a disk.
 #[derive(Clone)]
 pub struct Checkpoint(Disk);
 
-fn checksum(piece: &[u8]) -> u64 {
+fn checksum(chunk: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new();
-    hasher.write(piece);
+    hasher.write(chunk);
     hasher.finish()
 }
 
@@ -48,20 +48,20 @@ impl Checkpoint {
     ///
     /// # Errors
     /// The disk fails. The previous checkpoint stays intact.
-    pub fn write(&self, pieces: impl Iterator<Item = (Micros, Vec<u8>)>) -> io::Result<()> {
-        let (path, next) = (Path::new(FILE), Path::new(NEXT));
+    pub fn write(&self, chunks: impl Iterator<Item = (Micros, Vec<u8>)>) -> io::Result<()> {
+        let (path, next) = (Path::new(FILE), Path::new(TEMP_FILE));
         self.0.remove(next)?;
         let mut file = self.0.create(next)?;
-        file.write_at(0, &HEAD)?;
-        let mut end = HEAD.len() as u64;
-        for (told, counters) in pieces.filter(|(_, counters)| !counters.is_empty()) {
-            let piece = [&told.to_be_bytes()[..], &counters].concat();
+        file.write_at(0, &HEADER)?;
+        let mut end = HEADER.len() as u64;
+        for (taken_at, counters) in chunks.filter(|(_, counters)| !counters.is_empty()) {
+            let chunk = [&taken_at.to_be_bytes()[..], &counters].concat();
             let length = (counters.len() as u32).to_be_bytes();
-            let piece = [&checksum(&piece).to_be_bytes()[..], &length, &piece].concat();
-            file.write_at(end, &piece)?;
-            end += piece.len() as u64;
+            let chunk = [&checksum(&chunk).to_be_bytes()[..], &length, &chunk].concat();
+            file.write_at(end, &chunk)?;
+            end += chunk.len() as u64;
         }
-        if end == HEAD.len() as u64 {
+        if end == HEADER.len() as u64 {
             self.0.remove(next)?;
             return self.0.remove(path);
         }
@@ -93,23 +93,23 @@ impl Checkpoint {
                 false => Err(damaged(Malformed)),
             }
         };
-        let (head, mut is_end) = next(HEAD.len() as u64)?;
-        if head != HEAD {
+        let (head, mut is_end) = next(HEADER.len() as u64)?;
+        if head != HEADER {
             return Err(damaged(Malformed));
         }
         let is_there = !is_end;
         while !is_end {
             let (head, _) = next(12)?;
             let mut head = Reader(&head);
-            let (sum, length) = (head.long(), head.number());
+            let (sum, length) = (head.u64(), head.u32());
             let length = length.map_err(damaged)?;
-            let (piece, ends) = next(8 + u64::from(length))?;
-            if sum != Ok(checksum(&piece)) {
+            let (chunk, ends) = next(8 + u64::from(length))?;
+            if sum != Ok(checksum(&chunk)) {
                 return Err(damaged(Malformed));
             }
-            let mut counters = Reader(&piece);
-            let told = counters.long().map_err(damaged)?;
-            take(told, counters.0).map_err(damaged)?;
+            let mut counters = Reader(&chunk);
+            let taken_at = counters.u64().map_err(damaged)?;
+            take(taken_at, counters.0).map_err(damaged)?;
             is_end = ends;
         }
         Ok(is_there)
@@ -128,33 +128,36 @@ mod tests {
 
     fn read(disk: &Arc<MemFs>) -> (io::Result<bool>, Pieces) {
         let disk: Disk = Arc::clone(disk) as Disk;
-        let mut pieces = Pieces::new();
-        let read = Checkpoint::new(disk).read(|told, counters| {
-            pieces.push((told, counters.to_vec()));
+        let mut chunks = Pieces::new();
+        let read = Checkpoint::new(disk).read(|taken_at, counters| {
+            chunks.push((taken_at, counters.to_vec()));
             Ok(())
         });
-        (read, pieces)
+        (read, chunks)
     }
 
     #[test]
-    fn what_was_written_last_is_read_and_damage_is_seen() {
+    fn reads_the_last_write_and_detects_corruption() {
         let disk = Arc::new(MemFs::default());
         let checkpoint = Checkpoint::new(Arc::clone(&disk) as Disk);
         assert!(!read(&disk).0.unwrap());
         checkpoint.write([(1, vec![7; 9])].into_iter()).unwrap();
-        let pieces = vec![(2, vec![1, 2, 3]), (u64::MAX, vec![4])];
+        let chunks = vec![(2, vec![1, 2, 3]), (u64::MAX, vec![4])];
         let empty = [(9, vec![])].into_iter();
-        checkpoint.write(empty.chain(pieces.clone())).unwrap();
+        checkpoint.write(empty.chain(chunks.clone())).unwrap();
         let (is_there, found) = read(&disk);
-        assert_eq!((is_there.unwrap(), found), (true, pieces.clone()));
+        assert_eq!((is_there.unwrap(), found), (true, chunks.clone()));
         let file = Path::new(FILE);
         for at in 0..disk.size(file).unwrap() {
             assert!(disk.flip(file, at, 3));
             let (error, found) = read(&disk);
-            assert!(error.is_err() && pieces.starts_with(&found), "{at}");
+            assert!(error.is_err() && chunks.starts_with(&found), "{at}");
             assert!(disk.flip(file, at, 3));
         }
         checkpoint.write([(1, vec![])].into_iter()).unwrap();
-        assert!(!read(&disk).0.unwrap(), "an empty checkpoint removes the file");
+        assert!(
+            !read(&disk).0.unwrap(),
+            "an empty checkpoint removes the file"
+        );
     }
 }

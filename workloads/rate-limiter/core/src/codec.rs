@@ -38,47 +38,47 @@ impl Reader<'_> {
         Ok(*first)
     }
 
-    pub fn byte(&mut self) -> Result<u8, Malformed> {
+    pub fn u8(&mut self) -> Result<u8, Malformed> {
         self.bytes::<1>().map(|[byte]| byte)
     }
 
-    pub fn short(&mut self) -> Result<usize, Malformed> {
+    pub fn u16(&mut self) -> Result<usize, Malformed> {
         Ok(u16::from_be_bytes(self.bytes()?).into())
     }
 
-    pub fn number(&mut self) -> Result<u32, Malformed> {
+    pub fn u32(&mut self) -> Result<u32, Malformed> {
         Ok(u32::from_be_bytes(self.bytes()?))
     }
 
-    pub fn long(&mut self) -> Result<u64, Malformed> {
+    pub fn u64(&mut self) -> Result<u64, Malformed> {
         Ok(u64::from_be_bytes(self.bytes()?))
     }
 
     pub fn text(&mut self) -> Result<String, Malformed> {
-        let length = self.short()?;
+        let length = self.u16()?;
         let (text, rest) = self.0.split_at_checked(length).ok_or(Malformed)?;
         self.0 = rest;
         String::from_utf8(text.to_vec()).map_err(|_| Malformed)
     }
 
     pub fn one_of<T: Copy>(&mut self, all: &[T]) -> Result<T, Malformed> {
-        all.get(usize::from(self.byte()?)).copied().ok_or(Malformed)
+        all.get(usize::from(self.u8()?)).copied().ok_or(Malformed)
     }
 
     pub fn quota(&mut self) -> Result<Quota, Malformed> {
         Ok(Quota {
             algorithm: self.one_of(&ALGORITHMS)?,
-            limit: self.number()?,
-            burst: self.number()?,
+            limit: self.u32()?,
+            burst: self.u32()?,
             window: Window {
-                count: NonZeroU32::new(self.number()?).ok_or(Malformed)?,
+                count: NonZeroU32::new(self.u32()?).ok_or(Malformed)?,
                 unit: self.one_of(&UNITS)?,
             },
         })
     }
 
     /// Reads `count` items, and fails if any bytes remain.
-    pub fn all<T>(
+    pub fn read_to_end<T>(
         mut self,
         count: usize,
         read: impl Fn(&mut Self) -> Result<T, Malformed>,
@@ -93,7 +93,7 @@ impl Reader<'_> {
 }
 
 /// The wire number of `one`, as [`Reader::one_of`] reads it.
-pub fn place<T: PartialEq>(all: &[T], one: &T) -> u8 {
+pub fn index_of<T: PartialEq>(all: &[T], one: &T) -> u8 {
     let place = all.iter().position(|other| other == one);
     place.unwrap_or_default() as u8
 }
@@ -106,9 +106,9 @@ pub fn put_text(out: &mut Vec<u8>, text: &str) {
 
 /// Writes a quota.
 pub fn put_quota(out: &mut Vec<u8>, quota: &Quota) {
-    out.push(place(&ALGORITHMS, &quota.algorithm));
+    out.push(index_of(&ALGORITHMS, &quota.algorithm));
     out.extend(quota.limit.to_be_bytes());
     out.extend(quota.burst.to_be_bytes());
     out.extend(quota.window.count.get().to_be_bytes());
-    out.push(place(&UNITS, &quota.window.unit));
+    out.push(index_of(&UNITS, &quota.window.unit));
 }

@@ -1,56 +1,56 @@
 //! The counter table, in bounded memory. A live counter is never evicted, because its client would get a fresh limit. When
 //! the table is full, requests that need a new counter are refused.
 
+mod bit_set;
 mod handover;
-mod holds;
-mod loans;
-mod marks;
+mod leases;
+mod overflow;
+mod reservations;
 #[cfg(test)]
 mod tests;
-mod unplaced;
 
 use hashbrown::HashTable;
 use serde::Serialize;
 
 use crate::planted::planted;
-use crate::ring::outlives_its_owner;
-use crate::state::{Room, State};
+use crate::ring::is_replicated_key;
+use crate::state::{LogBudget, State};
 use crate::{Micros, Quota};
 
-use holds::Holds;
-use loans::Loans;
-use marks::Marks;
-use unplaced::Unplaced;
+use bit_set::BitSet;
+use leases::Leases;
+use overflow::Overflow;
+use reservations::Reservations;
 
-pub use holds::HOLD;
-pub use loans::{LOAN, LOAN_ENDS, Lent};
+pub use leases::{LEASE_DURATION, LEASE_EXPIRY, LeaseGrant};
+pub use reservations::RESERVATION_TTL;
 
-pub(crate) use loans::MOST_LOANS;
+pub(crate) use leases::MAX_LEASES;
 
 /// Entries probed for an expired one before the table grows.
-const FEW: usize = 2;
+const PROBES_WITH_SPACE: usize = 2;
 /// Entries probed for an expired one when the table is full.
-const MANY: usize = 64;
+const PROBES_WHEN_FULL: usize = 64;
 /// Entries visited per sweep.
-const TIDIED: usize = 4096;
+const SWEEP_BATCH: usize = 4096;
 
 /// One request's demand on one counter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// The index of the descriptor. A request's claims are sorted by it.
-    pub ask: usize,
+    pub descriptor: usize,
     /// The index of the rule. `None` for a limit override.
     pub rule: Option<usize>,
     /// The counter's key: a keyed hash, so clients cannot construct collisions.
     pub key: u128,
     /// Selects the owner. Counters with the same shard key have one owner, which decides them atomically.
-    pub root: u64,
+    pub shard_key: u64,
     /// The counter's limit.
     pub quota: Quota,
     /// The number of hits.
     pub cost: u32,
     /// Whether the hits are consumed, refunded or charged.
-    pub act: Act,
+    pub action: Action,
     /// Shadow mode: the claim is counted but never refuses the request.
     pub is_shadow: bool,
     /// How members share the limit.
@@ -63,11 +63,11 @@ pub struct Claim {
 
 /// A number of hits on one counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Amount {
+pub struct Usage {
     /// The counter's key.
     pub key: u128,
     /// Selects the counter's owner.
-    pub root: u64,
+    pub shard_key: u64,
     /// The counter's limit.
     pub quota: Quota,
     /// The number of hits.
@@ -100,19 +100,19 @@ pub enum OnPartition {
 
 /// What a claim does to its counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     /// Consumes the hits. A cost of 0 checks whether one hit would be allowed, and consumes nothing.
     #[default]
-    Take,
+    Consume,
     /// Returns hits that were consumed earlier (Envoy's negative hits).
-    GiveBack,
+    Refund,
     /// Consumes unconditionally, even beyond the limit. See [`crate::Overdraft`].
     Charge,
 }
 
 /// Whether a decision consumes quota, reserves it or only reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
+pub enum DecisionMode {
     /// Consumes the hits if the request is allowed.
     Decide,
     /// A dry run: consumes nothing.
@@ -123,29 +123,29 @@ pub enum Purpose {
     Commit(u64),
 }
 
-impl Purpose {
+impl DecisionMode {
     /// Whether an allowed request consumes quota.
     #[must_use]
-    pub fn counts(self) -> bool {
+    pub fn consumes(self) -> bool {
         matches!(self, Self::Decide | Self::Commit(_))
     }
 }
 
 /// The result of one claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct ClaimResult {
     /// Whether the counter allows the claim.
-    pub fits: bool,
+    pub is_within_limit: bool,
     /// The hits left after this request.
     pub remaining: u32,
     /// Time until the full quota is available again.
-    pub fresh_in: Micros,
+    pub reset_after: Micros,
     /// Time until the counter allows the claim. `None` if the cost exceeds the counter's capacity.
-    pub wait: Option<Micros>,
+    pub retry_after: Option<Micros>,
     /// Leaky bucket: how long the caller should delay the request.
     pub delay: Micros,
     /// Whether the claim was refused because the counter table was full.
-    pub is_crowded_out: bool,
+    pub is_out_of_capacity: bool,
     /// The state that the result is based on.
     pub source: Source,
 }
@@ -157,27 +157,27 @@ pub enum Source {
     #[default]
     Counter,
     /// A lease of this age.
-    Loan(Micros),
+    Lease(Micros),
     /// Gossip that includes all peers' usage up to this long ago.
-    Hearsay(Micros),
+    Gossip(Micros),
     /// The rule's `onPartition`, because other members are unreachable.
-    Alone,
+    LocalFallback,
     /// The rule's `onPartition` and a counter that may lack lost usage for this much longer.
-    Doubt(Micros),
+    InDoubt(Micros),
 }
 
-impl Finding {
+impl ClaimResult {
     /// A local fallback result that no counter decided.
     #[must_use]
     pub fn without_counter(fits: bool, remaining: u32, wait: Micros) -> Self {
         Self {
-            fits,
+            is_within_limit: fits,
             remaining,
-            fresh_in: 0,
-            wait: Some(wait),
+            reset_after: 0,
+            retry_after: Some(wait),
             delay: 0,
-            is_crowded_out: false,
-            source: Source::Alone,
+            is_out_of_capacity: false,
+            source: Source::LocalFallback,
         }
     }
 }
@@ -188,7 +188,7 @@ pub struct Decision {
     /// Whether every enforcing claim is within its limit. If not, nothing was consumed.
     pub is_allowed: bool,
     /// The result of each claim, in order.
-    pub findings: Vec<Finding>,
+    pub results: Vec<ClaimResult>,
 }
 
 /// One counter. It occupies one CPU cache line.
@@ -196,15 +196,15 @@ pub struct Decision {
 struct Entry {
     key: u128,
     /// Selects the owner. 0 for a counter that is local to this member.
-    root: u64,
+    shard_key: u64,
     /// From this time on the entry may be reused.
-    fresh_at: Micros,
+    expires_at: Micros,
     state: State,
 }
 
 /// The index partition of a key. One preallocated table would cause a cache miss per lookup even with few keys, and one
 /// growing table would stall a request while a million keys are rehashed.
-fn part(key: u128) -> usize {
+fn index_partition(key: u128) -> usize {
     usize::from((key >> u64::BITS) as u8)
 }
 
@@ -214,15 +214,15 @@ pub struct Counters {
     entries: Vec<Entry>,
     /// Maps keys to positions in `entries`. See [`index_partition`].
     index: Vec<HashTable<u32>>,
-    most: usize,
+    capacity: usize,
     /// The next entry to probe for expiry.
-    hand: usize,
-    room: Room,
-    loans: Loans,
-    holds: Holds,
+    clock_hand: usize,
+    log_budget: LogBudget,
+    leases: Leases,
+    reservations: Reservations,
     /// Entries that changed since they were last replicated.
-    untold: Marks,
-    unplaced: Unplaced,
+    unreplicated: BitSet,
+    overflow: Overflow,
     /// The latest time seen. It never goes back.
     now: Micros,
 }
@@ -231,18 +231,18 @@ impl Counters {
     /// A table of up to `capacity` counters. All sliding logs together may hold as many entries. The memory is reserved up
     /// front and touched on demand, so entries never move.
     #[must_use]
-    pub fn new(most: usize) -> Self {
-        let most = most.min(u32::MAX as usize);
+    pub fn new(capacity: usize) -> Self {
+        let capacity = capacity.min(u32::MAX as usize);
         Self {
-            entries: Vec::with_capacity(most),
+            entries: Vec::with_capacity(capacity),
             index: vec![HashTable::new(); 1 << u8::BITS],
-            most,
-            hand: 0,
-            room: Room::new(most),
-            loans: Loans::default(),
-            holds: Holds::default(),
-            untold: Marks::default(),
-            unplaced: Unplaced::default(),
+            capacity,
+            clock_hand: 0,
+            log_budget: LogBudget::new(capacity),
+            leases: Leases::default(),
+            reservations: Reservations::default(),
+            unreplicated: BitSet::default(),
+            overflow: Overflow::default(),
             now: 0,
         }
     }
@@ -260,218 +260,228 @@ impl Counters {
     }
 
     /// Decides all claims of a request atomically.
-    pub fn decide(&mut self, claims: &[Claim], purpose: Purpose, now: Micros) -> Decision {
-        self.go_on(now);
-        if let Purpose::Commit(request) = purpose {
+    pub fn decide(&mut self, claims: &[Claim], mode: DecisionMode, now: Micros) -> Decision {
+        self.advance(now);
+        if let DecisionMode::Commit(request) = mode {
             let is_one = |key| claims.iter().any(|claim| claim.key == key);
-            self.holds.remove(request, is_one);
+            self.reservations.remove(request, is_one);
         }
-        let mut findings = Vec::<Finding>::with_capacity(claims.len());
+        let mut results = Vec::<ClaimResult>::with_capacity(claims.len());
         let mut slots = Vec::with_capacity(claims.len());
         for claim in claims {
-            let slot = self.slot(claim.key, claim.root, &claim.quota);
+            let slot = self.find_or_insert(claim.key, claim.shard_key, &claim.quota);
             // Claims of one descriptor never share a counter.
-            let others = claims.partition_point(|other| other.ask < claim.ask);
-            let earlier = claims[..others].iter().zip(&findings).zip(&slots);
-            let same = earlier.filter(|((_, finding), other)| **other == slot && finding.fits);
-            let promised = same.fold(0_u32, |sum, ((claim, _), _)| match claim.act {
-                Act::Take | Act::Charge => sum.saturating_add(claim.cost),
-                Act::GiveBack => sum,
+            let others = claims.partition_point(|other| other.descriptor < claim.descriptor);
+            let earlier = claims[..others].iter().zip(&results).zip(&slots);
+            let same =
+                earlier.filter(|((_, result), other)| **other == slot && result.is_within_limit);
+            let promised = same.fold(0_u32, |sum, ((claim, _), _)| match claim.action {
+                Action::Consume | Action::Charge => sum.saturating_add(claim.cost),
+                Action::Refund => sum,
             });
-            findings.push(match slot {
-                Some(slot) => self.look(slot, claim, promised),
-                None => Finding {
-                    is_crowded_out: true,
+            results.push(match slot {
+                Some(slot) => self.evaluate(slot, claim, promised),
+                None => ClaimResult {
+                    is_out_of_capacity: true,
                     source: Source::Counter,
-                    ..Finding::without_counter(false, 0, 0)
+                    ..ClaimResult::without_counter(false, 0, 0)
                 },
             });
             slots.push(slot);
         }
-        let mut judged = claims.iter().zip(&findings);
-        let is_allowed = judged
-            .all(|(claim, finding)| finding.fits || claim.is_shadow && !planted!(ShadowRefuses));
-        let takes = is_allowed || planted!(TakesInPart);
-        if let Purpose::Reserve(request) = purpose
+        let mut pairs = claims.iter().zip(&results);
+        let is_allowed = pairs.all(|(claim, result)| {
+            result.is_within_limit || claim.is_shadow && !planted!(ShadowRefuses)
+        });
+        let takes = is_allowed || planted!(PartialConsume);
+        if let DecisionMode::Reserve(request) = mode
             && is_allowed
         {
-            self.hold(request, claims, &findings);
-        } else if takes && purpose.counts() {
-            let claims = claims.iter().zip(&mut findings).zip(slots);
-            claims.for_each(|((claim, finding), slot)| self.settle(slot, claim, finding));
+            self.reserve(request, claims, &results);
+        } else if takes && mode.consumes() {
+            let claims = claims.iter().zip(&mut results).zip(slots);
+            claims.for_each(|((claim, result), slot)| self.apply(slot, claim, result));
         }
         Decision {
             is_allowed,
-            findings,
+            results,
         }
     }
 
     /// Frees the memory of expired sliding logs, one batch per call. Call it periodically.
-    pub fn tidy(&mut self, now: Micros) {
-        self.go_on(now);
-        for _ in 0..TIDIED.min(self.entries.len()) {
-            if self.room.is_empty() {
+    pub fn sweep(&mut self, now: Micros) {
+        self.advance(now);
+        for _ in 0..SWEEP_BATCH.min(self.entries.len()) {
+            if self.log_budget.is_empty() {
                 return;
             }
-            let at = self.turn();
+            let at = self.advance_hand();
             let entry = &mut self.entries[at];
-            if entry.fresh_at <= self.now {
-                entry.state.release(&mut self.room);
+            if entry.expires_at <= self.now {
+                entry.state.release(&mut self.log_budget);
             }
         }
     }
 
     /// Adds hits that other members allowed, even beyond the limit.
-    pub fn count(&mut self, amount: &Amount, now: Micros) {
-        self.go_on(now);
+    pub fn add_usage(&mut self, usage: &Usage, now: Micros) {
+        self.advance(now);
         // If the table is full, this key is refused here anyway.
-        if let Some(slot) = self.slot(amount.key, amount.root, &amount.quota) {
-            self.take(slot, &amount.quota, amount.count);
+        if let Some(slot) = self.find_or_insert(usage.key, usage.shard_key, &usage.quota) {
+            self.consume(slot, &usage.quota, usage.count);
         }
     }
 
-    fn go_on(&mut self, now: Micros) {
+    fn advance(&mut self, now: Micros) {
         self.now = self.now.max(now);
-        self.end_loans();
-        self.holds.end(self.now);
+        self.expire_leases();
+        self.reservations.expire(self.now);
     }
 
     /// The hits of a counter that are leased or reserved.
     fn withheld(&self, key: u128) -> u32 {
-        self.loans.of(key).saturating_add(self.holds.of(key))
+        self.leases
+            .leased(key)
+            .saturating_add(self.reservations.reserved(key))
     }
 
-    fn take(&mut self, slot: usize, quota: &Quota, cost: u32) {
+    fn consume(&mut self, slot: usize, quota: &Quota, cost: u32) {
         let (entry, now) = (&mut self.entries[slot], self.now);
-        let count = entry.state.count_mut();
-        count.advance(quota, now, &mut self.room);
-        count.take(quota, now, cost, &mut self.room);
-        entry.fresh_at = entry.fresh_at.max(count.fresh_at(quota));
-        self.changed(slot);
+        let count = entry.state.as_dyn_mut();
+        count.advance(quota, now, &mut self.log_budget);
+        count.consume(quota, now, cost, &mut self.log_budget);
+        entry.expires_at = entry.expires_at.max(count.reset_at(quota));
+        self.mark_changed(slot);
     }
 
-    fn changed(&mut self, slot: usize) {
+    fn mark_changed(&mut self, slot: usize) {
         let entry = &self.entries[slot];
-        let is_long = outlives_its_owner(entry.key) && entry.root != 0;
-        if is_long && !planted!(DiesWithItsOwner) {
-            self.untold.add(slot);
+        let is_long = is_replicated_key(entry.key) && entry.shard_key != 0;
+        if is_long && !planted!(NoReplication) {
+            self.unreplicated.insert(slot);
         }
     }
 
     /// Evaluates a claim without consuming. `promised` hits belong to earlier descriptors of the same request.
-    fn look(&mut self, slot: usize, claim: &Claim, promised: u32) -> Finding {
+    fn evaluate(&mut self, slot: usize, claim: &Claim, promised: u32) -> ClaimResult {
         let (now, others) = (self.now, self.withheld(claim.key));
         let (entry, quota) = (&mut self.entries[slot], &claim.quota);
-        entry.state.count_mut().advance(quota, now, &mut self.room);
-        let count = entry.state.count();
+        entry
+            .state
+            .as_dyn_mut()
+            .advance(quota, now, &mut self.log_budget);
+        let count = entry.state.as_dyn();
         let others = others.saturating_add(claim.reserved);
-        let remaining = count.free(quota, now);
+        let remaining = count.remaining(quota, now);
         let remaining = remaining.saturating_sub(promised).saturating_sub(others);
         let cost = claim.cost.max(1);
-        let fits = claim.act != Act::Take || cost <= remaining;
+        let fits = claim.action != Action::Consume || cost <= remaining;
         let needed = cost.saturating_add(promised);
         let wait = match fits {
             true => Some(0),
             false => count
-                .wait(quota, now, needed.saturating_add(others))
+                .retry_after(quota, now, needed.saturating_add(others))
                 // Leased and reserved hits may be back by then.
-                .or_else(|| Some(count.wait(quota, now, needed)?.max(LOAN_ENDS))),
+                .or_else(|| Some(count.retry_after(quota, now, needed)?.max(LEASE_EXPIRY))),
         };
-        Finding {
-            fits,
+        ClaimResult {
+            is_within_limit: fits,
             remaining,
-            fresh_in: count.fresh_at(quota).saturating_sub(now),
-            wait,
+            reset_after: count.reset_at(quota).saturating_sub(now),
+            retry_after: wait,
             delay: entry.state.delay(quota, now),
-            is_crowded_out: false,
+            is_out_of_capacity: false,
             source: Source::Counter,
         }
     }
 
     /// Applies a claim that is within its limit. A shadow counter thus counts only requests that it would have allowed.
-    fn settle(&mut self, slot: Option<usize>, claim: &Claim, finding: &mut Finding) {
-        let Some(slot) = slot.filter(|_| finding.fits) else {
+    fn apply(&mut self, slot: Option<usize>, claim: &Claim, result: &mut ClaimResult) {
+        let Some(slot) = slot.filter(|_| result.is_within_limit) else {
             return;
         };
         let others = self.withheld(claim.key).saturating_add(claim.reserved);
         let (entry, quota, now) = (&mut self.entries[slot], &claim.quota, self.now);
-        let count = entry.state.count_mut();
-        match claim.act {
-            Act::Take => count.take(quota, now, claim.cost, &mut self.room),
-            Act::GiveBack => count.give_back(quota, claim.cost, &mut self.room),
-            Act::Charge => {
-                count.take(quota, now, claim.cost, &mut self.room);
-                finding.wait = count.wait(quota, now, claim.cost.min(quota.most()).max(1));
+        let count = entry.state.as_dyn_mut();
+        match claim.action {
+            Action::Consume => count.consume(quota, now, claim.cost, &mut self.log_budget),
+            Action::Refund => count.refund(quota, claim.cost, &mut self.log_budget),
+            Action::Charge => {
+                count.consume(quota, now, claim.cost, &mut self.log_budget);
+                result.retry_after =
+                    count.retry_after(quota, now, claim.cost.min(quota.capacity()).max(1));
             }
         }
-        let fresh_at = count.fresh_at(quota);
-        finding.remaining = count.free(quota, now).saturating_sub(others);
-        finding.fresh_in = fresh_at.saturating_sub(now);
-        entry.fresh_at = entry.fresh_at.max(fresh_at);
-        self.changed(slot);
+        let expires_at = count.reset_at(quota);
+        result.remaining = count.remaining(quota, now).saturating_sub(others);
+        result.reset_after = expires_at.saturating_sub(now);
+        entry.expires_at = entry.expires_at.max(expires_at);
+        self.mark_changed(slot);
     }
 
     fn find(&self, key: u128) -> Option<usize> {
         let is_it = |at: &u32| self.entries[*at as usize].key == key;
-        let found = self.index[part(key)].find(key as u64, is_it);
+        let found = self.index[index_partition(key)].find(key as u64, is_it);
         found.map(|at| *at as usize)
     }
 
     /// The entry of a key, created if needed. `None` if the table is full or the key overflowed in a handover.
-    fn slot(&mut self, key: u128, root: u64, quota: &Quota) -> Option<usize> {
+    fn find_or_insert(&mut self, key: u128, shard_key: u64, quota: &Quota) -> Option<usize> {
         // Pin the entry until the request is decided, so that a later claim cannot reuse it.
-        let fresh_at = self.now.saturating_add(1);
+        let expires_at = self.now.saturating_add(1);
         if let Some(at) = self.find(key) {
-            self.entries[at].fresh_at = self.entries[at].fresh_at.max(fresh_at);
+            self.entries[at].expires_at = self.entries[at].expires_at.max(expires_at);
             return Some(at);
         }
-        if self.unplaced.has(key, self.now) {
+        if self.overflow.may_contain(key, self.now) {
             return None;
         }
-        self.put(Entry {
+        self.insert(Entry {
             key,
-            root,
-            fresh_at,
+            shard_key,
+            expires_at,
             state: State::new(quota.algorithm),
         })
         .ok()
     }
 
     /// Inserts an entry for a new key, or returns it if the table is full.
-    fn put(&mut self, entry: Entry) -> Result<usize, Entry> {
+    fn insert(&mut self, entry: Entry) -> Result<usize, Entry> {
         let key = entry.key;
-        let at = match self.used_again() {
+        let at = match self.reclaim_expired() {
             Some(at) => {
                 self.entries[at] = entry;
                 at
             }
-            None if self.entries.len() < self.most => {
+            None if self.entries.len() < self.capacity => {
                 self.entries.push(entry);
                 self.entries.len() - 1
             }
             None => return Err(entry),
         };
         let entries = &self.entries;
-        self.index[part(key)]
+        self.index[index_partition(key)]
             .insert_unique(key as u64, at as u32, |at| entries[*at as usize].key as u64);
         Ok(at)
     }
 
     /// Finds an expired entry and removes it from the index.
-    fn used_again(&mut self) -> Option<usize> {
-        let tries = match self.entries.len() < self.most {
-            true => FEW,
-            false => MANY,
+    fn reclaim_expired(&mut self) -> Option<usize> {
+        let tries = match self.entries.len() < self.capacity {
+            true => PROBES_WITH_SPACE,
+            false => PROBES_WHEN_FULL,
         };
         for _ in 0..tries.min(self.entries.len()) {
-            let at = self.turn();
+            let at = self.advance_hand();
             let entry = &mut self.entries[at];
-            if entry.fresh_at > self.now && !planted!(EvictsWhatCounts) {
+            if entry.expires_at > self.now && !planted!(EvictsLiveCounter) {
                 continue;
             }
-            entry.state.release(&mut self.room);
+            entry.state.release(&mut self.log_budget);
             let is_it = |it: &u32| *it as usize == at;
-            if let Ok(found) = self.index[part(entry.key)].find_entry(entry.key as u64, is_it) {
+            if let Ok(found) =
+                self.index[index_partition(entry.key)].find_entry(entry.key as u64, is_it)
+            {
                 found.remove();
             }
             return Some(at);
@@ -479,9 +489,9 @@ impl Counters {
         None
     }
 
-    fn turn(&mut self) -> usize {
-        let at = self.hand;
-        self.hand = (at + 1) % self.entries.len();
+    fn advance_hand(&mut self) -> usize {
+        let at = self.clock_hand;
+        self.clock_hand = (at + 1) % self.entries.len();
         at
     }
 }

@@ -9,26 +9,28 @@ mod tests;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use crate::counters::MOST_LOANS;
+use crate::counters::MAX_LEASES;
 use crate::planted::planted;
-use crate::{Act, Amount, Claim, Finding, LOAN, Lent, Micros, Purpose, Source};
+use crate::{
+    Action, Claim, ClaimResult, DecisionMode, LEASE_DURATION, LeaseGrant, Micros, Source, Usage,
+};
 
 /// A message to a counter's owner. Loss, delay or duplication can only cause early refusals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Plea {
+pub enum LeaseRequest {
     /// Requests a lease.
-    Borrow {
+    Acquire {
         /// The lease's unique number.
         number: u64,
         /// The counter and the hits wanted.
-        wanted: Amount,
+        wanted: Usage,
     },
     /// Returns the unspent part of a lease.
     Return {
         /// The lease's number.
         number: u64,
         /// Selects the owner.
-        root: u64,
+        shard_key: u64,
         /// The hits that were spent.
         spent: u32,
     },
@@ -36,14 +38,14 @@ pub enum Plea {
 
 /// This member's lease state for one counter.
 #[derive(Debug)]
-struct Purse {
-    root: u64,
+struct HeldLease {
+    shard_key: u64,
     number: u64,
     /// When the lease was requested. Its duration runs from here, however late the grant arrives.
-    asked: Micros,
+    requested_at: Micros,
     /// `None` until a grant arrives.
-    lent: Option<Lent>,
-    is_awaited: bool,
+    grant: Option<LeaseGrant>,
+    is_pending: bool,
     spent: u32,
     /// Hits since `requested_at`, whether decided here or by the owner.
     used: u32,
@@ -51,46 +53,46 @@ struct Purse {
 
 /// The leases that a member holds on other members' counters.
 #[derive(Debug)]
-pub struct Purses {
+pub struct LeaseCache {
     /// By counter key. Clients cannot choose keys, so a fixed hash seed is safe.
-    purses: HashMap<u128, Purse, FixedState>,
-    last: u64,
+    leases: HashMap<u128, HeldLease, FixedState>,
+    last_number: u64,
 }
 
-impl Purse {
+impl HeldLease {
     /// Tracks a counter that has no lease yet.
-    fn of(claim: &Claim, now: Micros) -> Self {
+    fn new(claim: &Claim, now: Micros) -> Self {
         Self {
-            root: claim.root,
+            shard_key: claim.shard_key,
             number: 0,
-            asked: now,
-            lent: None,
-            is_awaited: false,
+            requested_at: now,
+            grant: None,
+            is_pending: false,
             spent: 0,
             used: claim.cost,
         }
     }
 
-    fn has_ended(&self, now: Micros) -> bool {
-        self.asked + LOAN <= now && !planted!(LoansNeverEnd)
+    fn is_expired(&self, now: Micros) -> bool {
+        self.requested_at + LEASE_DURATION <= now && !planted!(LeaseNeverExpires)
     }
 
-    fn spend(&mut self, claim: &Claim, now: Micros) -> Option<Finding> {
-        let lent = self.lent.filter(|_| !self.has_ended(now))?;
-        let left = lent.count - self.spent;
-        if claim.act != Act::Take || claim.cost.max(1) > left {
+    fn spend(&mut self, claim: &Claim, now: Micros) -> Option<ClaimResult> {
+        let grant = self.grant.filter(|_| !self.is_expired(now))?;
+        let left = grant.count - self.spent;
+        if claim.action != Action::Consume || claim.cost.max(1) > left {
             return None;
         }
         self.spent += claim.cost;
         self.used = self.used.saturating_add(claim.cost);
-        Some(Finding {
-            fits: true,
-            remaining: lent.remaining.saturating_add(left - claim.cost),
-            fresh_in: lent.fresh_in,
-            wait: Some(0),
+        Some(ClaimResult {
+            is_within_limit: true,
+            remaining: grant.remaining.saturating_add(left - claim.cost),
+            reset_after: grant.reset_after,
+            retry_after: Some(0),
             delay: 0,
-            is_crowded_out: false,
-            source: Source::Loan(now.saturating_sub(self.asked)),
+            is_out_of_capacity: false,
+            source: Source::Lease(now.saturating_sub(self.requested_at)),
         })
     }
 
@@ -99,22 +101,22 @@ impl Purse {
         self.used -= claim.cost.min(self.used);
     }
 
-    fn back(&mut self) -> Option<Plea> {
-        self.lent.take().map(|_| Plea::Return {
+    fn return_request(&mut self) -> Option<LeaseRequest> {
+        self.grant.take().map(|_| LeaseRequest::Return {
             number: self.number,
-            root: self.root,
+            shard_key: self.shard_key,
             spent: self.spent,
         })
     }
 }
 
-impl Purses {
+impl LeaseCache {
     /// Creates an empty cache. Lease numbers count up from `random_start`.
     #[must_use]
-    pub fn new(drawn: u64) -> Self {
+    pub fn new(random_start: u64) -> Self {
         Self {
-            purses: HashMap::default(),
-            last: drawn,
+            leases: HashMap::default(),
+            last_number: random_start,
         }
     }
 
@@ -122,81 +124,81 @@ impl Purses {
     pub fn spend(
         &mut self,
         claims: &[Claim],
-        purpose: Purpose,
+        mode: DecisionMode,
         now: Micros,
-    ) -> Option<Vec<Finding>> {
-        let mut findings = Vec::with_capacity(claims.len());
+    ) -> Option<Vec<ClaimResult>> {
+        let mut results = Vec::with_capacity(claims.len());
         for claim in claims {
-            let purse = self.purses.get_mut(&claim.key);
-            match purse.and_then(|purse| purse.spend(claim, now)) {
-                Some(finding) => findings.push(finding),
+            let lease = self.leases.get_mut(&claim.key);
+            match lease.and_then(|lease| lease.spend(claim, now)) {
+                Some(result) => results.push(result),
                 None => break,
             }
         }
-        let is_whole = findings.len() == claims.len();
-        if !is_whole || !purpose.counts() {
-            self.undo(&claims[..findings.len()]);
+        let is_whole = results.len() == claims.len();
+        if !is_whole || !mode.consumes() {
+            self.undo(&claims[..results.len()]);
         }
-        is_whole.then_some(findings)
+        is_whole.then_some(results)
     }
 
     fn undo(&mut self, claims: &[Claim]) {
         for claim in claims {
-            if let Some(purse) = self.purses.get_mut(&claim.key) {
-                purse.undo(claim);
+            if let Some(lease) = self.leases.get_mut(&claim.key) {
+                lease.undo(claim);
             }
         }
     }
 
     /// Records that a claim went to the owner. Returns the lease requests to send to it.
-    pub fn missed(&mut self, claim: &Claim, now: Micros) -> Vec<Plea> {
-        let Some(purse) = self.purses.get_mut(&claim.key) else {
-            if self.purses.len() < MOST_LOANS {
-                self.purses.insert(claim.key, Purse::of(claim, now));
+    pub fn on_miss(&mut self, claim: &Claim, now: Micros) -> Vec<LeaseRequest> {
+        let Some(lease) = self.leases.get_mut(&claim.key) else {
+            if self.leases.len() < MAX_LEASES {
+                self.leases.insert(claim.key, HeldLease::new(claim, now));
             }
             return Vec::new();
         };
-        purse.used = purse.used.saturating_add(claim.cost);
+        lease.used = lease.used.saturating_add(claim.cost);
         // Do not repeat a pending request: the owner may have nothing to grant.
-        if purse.is_awaited && !purse.has_ended(now) {
+        if lease.is_pending && !lease.is_expired(now) {
             return Vec::new();
         }
-        self.last = self.last.wrapping_add(1);
-        let back = purse.back();
-        let next = Purse {
-            number: self.last,
-            is_awaited: true,
-            ..Purse::of(claim, now)
+        self.last_number = self.last_number.wrapping_add(1);
+        let back = lease.return_request();
+        let next = HeldLease {
+            number: self.last_number,
+            is_pending: true,
+            ..HeldLease::new(claim, now)
         };
-        let wanted = Amount {
+        let wanted = Usage {
             key: claim.key,
-            root: claim.root,
+            shard_key: claim.shard_key,
             quota: claim.quota,
-            count: std::mem::replace(purse, next).used.saturating_mul(2),
+            count: std::mem::replace(lease, next).used.saturating_mul(2),
         };
-        let borrow = Plea::Borrow {
-            number: self.last,
+        let borrow = LeaseRequest::Acquire {
+            number: self.last_number,
             wanted,
         };
         back.into_iter().chain([borrow]).collect()
     }
 
     /// Stores a grant, unless it is unexpected or late.
-    pub fn lent(&mut self, number: u64, key: u128, lent: Lent, now: Micros) {
-        let purse = self.purses.get_mut(&key);
-        let purse = purse.filter(|it| it.is_awaited && it.number == number && !it.has_ended(now));
-        if let Some(purse) = purse {
-            (purse.lent, purse.is_awaited) = (Some(lent), false);
+    pub fn on_grant(&mut self, number: u64, key: u128, grant: LeaseGrant, now: Micros) {
+        let lease = self.leases.get_mut(&key);
+        let lease = lease.filter(|it| it.is_pending && it.number == number && !it.is_expired(now));
+        if let Some(lease) = lease {
+            (lease.grant, lease.is_pending) = (Some(grant), false);
         }
     }
 
     /// Drops expired leases. Returns the `Return` messages for their owners.
-    pub fn tidy(&mut self, now: Micros) -> Vec<Plea> {
+    pub fn expire(&mut self, now: Micros) -> Vec<LeaseRequest> {
         let mut back = Vec::new();
-        self.purses.retain(|_, purse| {
-            let has_ended = purse.has_ended(now);
+        self.leases.retain(|_, lease| {
+            let has_ended = lease.is_expired(now);
             if has_ended {
-                back.extend(purse.back());
+                back.extend(lease.return_request());
             }
             !has_ended
         });

@@ -5,36 +5,38 @@
 //! another member decide locally, and with [`gossip`] every member does.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
-mod accord;
-mod alone;
 mod checkpoint;
 mod codec;
 mod counters;
 pub mod gossip;
 pub mod lease;
-#[cfg(test)]
-mod network;
+mod local_fallback;
 mod overdraft;
 mod planted;
 mod quota;
+mod reservation;
 pub mod ring;
 mod rules;
 mod state;
+#[cfg(test)]
+mod test_network;
 mod window;
 
-pub use accord::Accord;
-pub use alone::decide_alone;
 pub use checkpoint::Checkpoint;
 pub use counters::{
-    Act, Amount, Claim, Counters, Decision, Finding, HOLD, LOAN, LOAN_ENDS, Lent, OnPartition,
-    Purpose, Sharing, Source,
+    Action, Claim, ClaimResult, Counters, Decision, DecisionMode, LEASE_DURATION, LEASE_EXPIRY,
+    LeaseGrant, OnPartition, RESERVATION_TTL, Sharing, Source, Usage,
 };
 pub use ipnet::IpNet;
+pub use local_fallback::decide_local_fallback;
 pub use overdraft::Overdraft;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use quota::{Algorithm, Quota};
-pub use rules::{Ask, Condition, Effect, Network, OriginalLimit, RequestClaims, Rule, Rules, Test};
+pub use reservation::TwoPhaseReservation;
+pub use rules::{
+    Condition, Descriptor, Effect, Matcher, Network, OriginalLimit, RequestClaims, Rule, Rules,
+};
 pub use window::{Unit, Window};
 
 /// Microseconds, as a duration or since the Unix epoch. The caller reads the wall clock once and then advances it monotonically,

@@ -4,7 +4,7 @@
 //! The dropped claims of rules with `overdraft` are then sent again as [`Action::Charge`], so an allowed request needs no
 //! second round.
 
-use crate::{Act, Claim, Decision, Rules};
+use crate::{Action, Claim, Decision, Rules};
 
 /// The charges to record after a decision.
 #[derive(Debug)]
@@ -19,16 +19,16 @@ impl Overdraft {
     #[must_use]
     pub fn of(rules: &Rules, claims: &[Claim], decision: &Decision) -> Option<Self> {
         let (mut indexes, mut charges) = (Vec::new(), Vec::new());
-        for (index, (claim, finding)) in claims.iter().zip(&decision.findings).enumerate() {
-            let is_taken = decision.is_allowed && finding.fits;
-            if is_taken || claim.act != Act::Take || claim.cost == 0 {
+        for (index, (claim, finding)) in claims.iter().zip(&decision.results).enumerate() {
+            let is_taken = decision.is_allowed && finding.is_within_limit;
+            if is_taken || claim.action != Action::Consume || claim.cost == 0 {
                 continue;
             }
             let rule = claim.rule.and_then(|number| rules.get(number));
             if rule.is_some_and(|rule| rule.overdraft) {
                 indexes.push(index);
                 charges.push(Claim {
-                    act: Act::Charge,
+                    action: Action::Charge,
                     // A charge that finds no free counter must not cancel the others.
                     is_shadow: true,
                     ..claim.clone()
@@ -46,12 +46,12 @@ impl Overdraft {
 
     /// Updates the remaining quota and the retry time in `decision` from the second round. The verdict does not change.
     pub fn update(&self, decision: &mut Decision, charged: &Decision) {
-        for (index, charged) in self.indexes.iter().zip(&charged.findings) {
-            let finding = &mut decision.findings[*index];
+        for (index, charged) in self.indexes.iter().zip(&charged.results) {
+            let finding = &mut decision.results[*index];
             finding.remaining = finding.remaining.min(charged.remaining);
-            finding.fresh_in = finding.fresh_in.max(charged.fresh_in);
-            if !finding.fits {
-                finding.wait = finding.wait.max(charged.wait);
+            finding.reset_after = finding.reset_after.max(charged.reset_after);
+            if !finding.is_within_limit {
+                finding.retry_after = finding.retry_after.max(charged.retry_after);
             }
         }
     }
@@ -62,9 +62,10 @@ mod tests {
     use super::*;
     use crate::codec::ALGORITHMS;
     use crate::gossip::Gossip;
-    use crate::ring::{Id, Ring};
+    use crate::ring::{ProcessId, Ring};
     use crate::{
-        Algorithm, Ask, Counters, Effect, Micros, OnPartition, Purpose, Quota, Rule, Sharing, Unit,
+        Algorithm, Counters, DecisionMode, Descriptor, Effect, Micros, OnPartition, Quota, Rule,
+        Sharing, Unit,
     };
 
     const HOUR: Micros = 3_600_000_000;
@@ -87,21 +88,21 @@ mod tests {
     }
 
     fn claims(rules: &Rules, cost: u32) -> Vec<Claim> {
-        let ask = Ask {
+        let ask = Descriptor {
             domain: "d",
             entries: &[],
             cost,
-            act: Act::Take,
-            own: None,
+            action: Action::Consume,
+            limit_override: None,
         };
         rules.claims(&[ask]).claims
     }
 
     fn request(counters: &mut Counters, rules: &Rules, cost: u32, now: Micros) -> Decision {
         let claims = claims(rules, cost);
-        let mut decision = counters.decide(&claims, Purpose::Decide, now);
+        let mut decision = counters.decide(&claims, DecisionMode::Decide, now);
         if let Some(overdraft) = Overdraft::of(rules, &claims, &decision) {
-            let charged = counters.decide(overdraft.charges(), Purpose::Decide, now);
+            let charged = counters.decide(overdraft.charges(), DecisionMode::Decide, now);
             overdraft.update(&mut decision, &charged);
         }
         decision
@@ -130,11 +131,15 @@ mod tests {
         for algorithm in ALGORITHMS {
             let rules = Rules::new(vec![rule("tokens", algorithm, 1000, true)], (1, 2));
             let mut counters = Counters::new(9);
-            let finding = request(&mut counters, &rules, 2500, NOW).findings[0];
-            assert_eq!((finding.fits, finding.remaining), (false, 0));
-            let retry_at = NOW + finding.wait.unwrap();
+            let finding = request(&mut counters, &rules, 2500, NOW).results[0];
+            assert_eq!((finding.is_within_limit, finding.remaining), (false, 0));
+            let retry_at = NOW + finding.retry_after.unwrap();
             let full = claims(&rules, 1000);
-            let mut fits = |now| counters.decide(&full, Purpose::Explain, now).is_allowed;
+            let mut fits = |now| {
+                counters
+                    .decide(&full, DecisionMode::Explain, now)
+                    .is_allowed
+            };
             assert!(!fits(retry_at - 1) && fits(retry_at), "{algorithm:?}");
         }
     }
@@ -148,7 +153,7 @@ mod tests {
         let (rules, mut counters) = (Rules::new(rules, (1, 2)), Counters::new(9));
         for (cost, is_allowed) in [(600, false), (0, true)] {
             let decision = request(&mut counters, &rules, cost, NOW);
-            let remaining: Vec<_> = decision.findings.iter().map(|it| it.remaining).collect();
+            let remaining: Vec<_> = decision.results.iter().map(|it| it.remaining).collect();
             assert_eq!(
                 (decision.is_allowed, remaining),
                 (is_allowed, vec![10, 400])
@@ -160,20 +165,24 @@ mod tests {
     fn gossip_reports_a_charge_to_the_other_members() {
         let rules = vec![rule("tokens", Algorithm::TokenBucket, 1000, true)];
         let (rules, mut counters) = (Rules::new(rules, (1, 2)), Counters::new(9));
-        let mut gossip = Gossip::new(Id {
+        let mut gossip = Gossip::new(ProcessId {
             name: "a-0".into(),
             incarnation: 1,
         });
-        gossip.meet(&Ring {
+        gossip.set_ring(&Ring {
             version: 2,
             members: [("a-0".to_owned(), 1), ("a-1".to_owned(), 1)].into(),
         });
         let claims = claims(&rules, 1200);
-        let refused = counters.decide(&claims, Purpose::Decide, NOW);
+        let refused = counters.decide(&claims, DecisionMode::Decide, NOW);
         let overdraft = Overdraft::of(&rules, &claims, &refused).unwrap();
-        gossip.decide(overdraft.charges(), Purpose::Decide, 2, NOW, |charges| {
-            counters.decide(charges, Purpose::Decide, NOW)
-        });
-        assert_eq!(gossip.news(NOW)[0].1.told[0].1[0].count, 1200);
+        gossip.decide(
+            overdraft.charges(),
+            DecisionMode::Decide,
+            2,
+            NOW,
+            |charges| counters.decide(charges, DecisionMode::Decide, NOW),
+        );
+        assert_eq!(gossip.next_messages(NOW)[0].1.batches[0].1[0].count, 1200);
     }
 }

@@ -2,45 +2,45 @@
 
 quorate_planted::bugs! {
     /// The ownership lease starts when the ring read returns, not when it was sent.
-    DecidesFromReceipt,
+    LeaseStartsAtResponse,
     /// A new owner decides at once, whether or not the old one has stopped.
-    BeginsAtOnce,
+    NoTakeoverDelay,
     /// The takeover delay is only half the ownership lease.
-    WaitsTooShort,
+    ShortTakeoverDelay,
     /// Counters consume hits although another counter refuses the request (Limitador).
-    TakesInPart,
+    PartialConsume,
     /// A rule in shadow mode refuses requests.
     ShadowRefuses,
     /// A live counter is evicted (Limitador's counter cache).
-    EvictsWhatCounts,
+    EvictsLiveCounter,
     /// Leases are not handed over to the next owner.
-    LoansStayBehind,
+    LeasesNotHandedOver,
     /// A lease that expires without being returned counts as unspent.
-    SilentLoansAreFree,
+    ExpiredLeaseNotCounted,
     /// A holder keeps spending an expired lease.
-    LoansNeverEnd,
+    LeaseNeverExpires,
     /// A partitioned member assumes that its peers allow nothing (gubernator's `GLOBAL`).
-    SilenceIsAgreement,
+    IgnoresGossipLag,
     /// Usage is gossiped once, even if it is not acknowledged.
-    ToldOnce,
+    GossipNotRetransmitted,
     /// The old owner drops its counters without sending them.
-    NothingIsHandedOver,
+    NoHandover,
     /// Replicas of a counter are added up instead of merged.
-    CopiesAddUp,
+    ReplicasAddUp,
     /// Long-window counters are not replicated.
-    DiesWithItsOwner,
+    NoReplication,
     /// An owner serves requests that name another ring version.
-    AnswersByAnyRing,
+    IgnoresRingVersion,
     /// A two-phase request is allowed after the reserve phase, and never committed.
-    GoesOnTooEarly,
+    SkipsCommitPhase,
     /// Other requests can consume reserved hits (Limitador checks first and updates later).
-    SetAsideForNobody,
+    ReservationsIgnored,
     /// A reservation lasts until it is explicitly released.
-    SetAsideForEver,
+    ReservationNeverExpires,
     /// A counter handed to a full table starts from zero once there is room.
-    ForgetsWithoutRoom,
+    OverflowForgotten,
     /// A new owner that received no state starts with full limits (nvcf: 14 admitted of 10 after a rollout).
-    BeginsAnew,
+    LostCountersReset,
     /// A member hands over an in-doubt counter as if it were complete.
-    DoubtStaysBehind,
+    DoubtNotHandedOver,
 }

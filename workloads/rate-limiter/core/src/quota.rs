@@ -43,7 +43,7 @@ impl Quota {
 
     /// The most hits that an unused counter allows at once.
     #[must_use]
-    pub fn most(&self) -> u32 {
+    pub fn capacity(&self) -> u32 {
         match self.algorithm {
             _ if self.limit == 0 => 0,
             Algorithm::TokenBucket | Algorithm::LeakyBucket => self.burst,

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_calendars_windows_end_when_people_say() {
+    fn calendar_windows_end_on_utc_boundaries() {
         for (count, unit, now, end) in [
             (
                 1,
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_without_measure_ends_all_the_same() {
+    fn huge_window_still_ends_in_the_future() {
         for unit in [Unit::Week, Unit::Year] {
             let count = NonZeroU32::MAX;
             let window = Window { count, unit };

@@ -11,20 +11,23 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 /// The delay after a failed accept, for example when file descriptors are exhausted.
-const PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Idle time before TCP keepalive probes start.
-const SILENCE: Duration = Duration::from_secs(15);
+const KEEPALIVE_IDLE: Duration = Duration::from_secs(15);
 
 /// Accepts connections until `stop`, then waits for them to end. `serve` is told whether a connection is within the limit.
 pub async fn accept<F>(
     listener: TcpListener,
-    most: usize,
+    max_connections: usize,
     stop: CancellationToken,
     serve: impl Fn(TcpStream, bool) -> F,
 ) where
     F: Future<Output = io::Result<()>> + Send + 'static,
 {
-    let (places, open) = (Arc::new(Semaphore::new(most)), TaskTracker::new());
+    let (permits, open) = (
+        Arc::new(Semaphore::new(max_connections)),
+        TaskTracker::new(),
+    );
     loop {
         let accepted = tokio::select! {
             () = stop.cancelled() => break,
@@ -34,7 +37,7 @@ pub async fn accept<F>(
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "cannot accept connections");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
@@ -42,13 +45,13 @@ pub async fn accept<F>(
             tracing::debug!(%from, %error, "connection ended");
             continue;
         }
-        let place = Arc::clone(&places).try_acquire_owned();
-        let served = serve(stream, place.is_ok());
+        let permit = Arc::clone(&permits).try_acquire_owned();
+        let served = serve(stream, permit.is_ok());
         open.spawn(async move {
             if let Err(error) = served.await {
                 tracing::debug!(%from, %error, "connection ended");
             }
-            drop(place);
+            drop(permit);
         });
     }
     drop(listener);
@@ -61,5 +64,5 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
     // A peer that closed during a partition would otherwise hold its permit forever.
     set_socket_keepalive(stream, true)?;
-    Ok(set_tcp_keepidle(stream, SILENCE)?)
+    Ok(set_tcp_keepidle(stream, KEEPALIVE_IDLE)?)
 }

@@ -4,14 +4,14 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_rate_limiter_core::{Act, Algorithm, Ask, Purpose, Quota, Unit, Window};
+use quorate_rate_limiter_core::{Action, Algorithm, DecisionMode, Descriptor, Quota, Unit, Window};
 use tonic::Status;
 
-use crate::headers::{Headers, LEFT, POLICY, seconds};
-use crate::judgement::{Judgement, Said};
+use crate::headers::{Headers, POLICY, RATE_LIMIT, seconds};
 use crate::limiter::Limiter;
 use crate::metadata;
 use crate::proto;
+use crate::verdict::{RuleResult, Verdict};
 
 use proto::rate_limit_descriptor::{Entry, RateLimitOverride};
 use proto::rate_limit_response::{Code, DescriptorStatus, RateLimit};
@@ -19,7 +19,7 @@ use proto::rate_limit_response::{Code, DescriptorStatus, RateLimit};
 /// The gRPC method's path.
 pub const ROUTE: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 /// The limit on descriptors per request and on entries per descriptor. It is far above any real Envoy configuration.
-const MOST: usize = 64;
+const MAX_ITEMS: usize = 64;
 
 /// Implements `ShouldRateLimit`.
 pub struct Envoy {
@@ -41,7 +41,7 @@ impl Envoy {
     pub fn check(request: &proto::RateLimitRequest) -> Result<(), Status> {
         let descriptors = &request.descriptors;
         let limits = || descriptors.iter().filter_map(|it| it.limit.as_ref());
-        let words = match descriptors.len() {
+        let message = match descriptors.len() {
             _ if request.domain.is_empty() => "domain must not be empty",
             0 => "descriptors must not be empty",
             _ if limits().any(|limit| unit(limit.unit()).is_none()) => {
@@ -50,10 +50,12 @@ impl Envoy {
             _ if limits().any(|limit| multiplier(limit).is_none()) => {
                 "limit.unit_multiplier must be at least 1"
             }
-            1..=MOST if descriptors.iter().all(|it| it.entries.len() <= MOST) => return Ok(()),
+            1..=MAX_ITEMS if descriptors.iter().all(|it| it.entries.len() <= MAX_ITEMS) => {
+                return Ok(());
+            }
             _ => "there may be 64 descriptors, of 64 entries each",
         };
-        Err(Status::invalid_argument(words))
+        Err(Status::invalid_argument(message))
     }
 
     /// The response to a request above `max-request-bytes`. A client can cause one with a long header, and after an error Envoy
@@ -66,7 +68,10 @@ impl Envoy {
     }
 
     /// Decides a request that passed `check`.
-    pub async fn answer(&self, request: &proto::RateLimitRequest) -> proto::RateLimitResponse {
+    pub async fn should_rate_limit(
+        &self,
+        request: &proto::RateLimitRequest,
+    ) -> proto::RateLimitResponse {
         let values = request.descriptors.iter().flat_map(|it| &it.entries);
         let values: Vec<_> = values.map(Entry::text).collect();
         let mut values = values.iter();
@@ -80,18 +85,22 @@ impl Envoy {
             );
         }
         let descriptors = request.descriptors.iter().zip(&entries);
-        let asks = descriptors.map(|(descriptor, entries)| ask(request, descriptor, entries));
-        let asks: Vec<_> = asks.collect();
-        let judgement = self.limiter.judge(&asks, Purpose::Decide).await;
-        let overall = match judgement.is_allowed() {
+        let converted =
+            descriptors.map(|(descriptor, entries)| to_descriptor(request, descriptor, entries));
+        let converted: Vec<_> = converted.collect();
+        let verdict = self
+            .limiter
+            .evaluate(&converted, DecisionMode::Decide)
+            .await;
+        let overall = match verdict.is_allowed() {
             true => Code::Ok,
             false => Code::OverLimit,
         };
         proto::RateLimitResponse {
             overall_code: overall.into(),
-            statuses: statuses(&judgement, asks.len()),
+            statuses: statuses(&verdict, converted.len()),
             response_headers_to_add: match self.has_headers {
-                true => headers(&judgement),
+                true => headers(&verdict),
                 false => vec![],
             },
             dynamic_metadata: self.has_headers.then(|| metadata::of(request)),
@@ -99,12 +108,12 @@ impl Envoy {
     }
 }
 
-fn ask<'a>(
+fn to_descriptor<'a>(
     request: &'a proto::RateLimitRequest,
     descriptor: &'a proto::RateLimitDescriptor,
     entries: &'a [(&'a str, &'a str)],
-) -> Ask<'a> {
-    let own = descriptor.limit.as_ref().and_then(|limit| {
+) -> Descriptor<'a> {
+    let limit_override = descriptor.limit.as_ref().and_then(|limit| {
         let window = Window {
             count: multiplier(limit)?,
             unit: unit(limit.unit())?,
@@ -120,58 +129,61 @@ fn ask<'a>(
         Some(hits) => u32::try_from(hits.value).unwrap_or(u32::MAX),
         None => request.hits_addend.max(1),
     };
-    Ask {
+    Descriptor {
         domain: &request.domain,
         entries,
         cost,
-        act: match descriptor.is_negative_hits {
-            true => Act::GiveBack,
-            false => Act::Take,
+        action: match descriptor.is_negative_hits {
+            true => Action::Refund,
+            false => Action::Consume,
         },
-        own,
+        limit_override,
     }
 }
 
 /// One status per descriptor, from its counter that is over limit or closest to it.
-fn statuses(judgement: &Judgement, count: usize) -> Vec<DescriptorStatus> {
-    let mut tightest: Vec<Option<Said<'_>>> = vec![None; count];
-    for (descriptor, said) in judgement.by_descriptor() {
+fn statuses(verdict: &Verdict, count: usize) -> Vec<DescriptorStatus> {
+    let mut tightest: Vec<Option<RuleResult<'_>>> = vec![None; count];
+    for (descriptor, result) in verdict.by_descriptor() {
         let known = &mut tightest[descriptor];
         if known
             .as_ref()
-            .is_none_or(|known| said.tightness() < known.tightness())
+            .is_none_or(|known| result.tightness() < known.tightness())
         {
-            *known = Some(said);
+            *known = Some(result);
         }
     }
-    tightest.iter().map(|said| status(said.as_ref())).collect()
+    tightest
+        .iter()
+        .map(|result| status(result.as_ref()))
+        .collect()
 }
 
-fn status(said: Option<&Said<'_>>) -> DescriptorStatus {
-    let Some(said) = said else {
+fn status(result: Option<&RuleResult<'_>>) -> DescriptorStatus {
+    let Some(result) = result else {
         return DescriptorStatus {
             code: Code::Ok.into(),
             ..DescriptorStatus::default()
         };
     };
     let (quota, code) = (
-        &said.claim.quota,
-        match said.refuses() {
+        &result.claim.quota,
+        match result.is_over_limit() {
             true => Code::OverLimit,
             false => Code::Ok,
         },
     );
     let count = quota.window.count.get();
-    let reset = seconds(Duration::from_micros(said.finding.fresh_in));
+    let reset = seconds(Duration::from_micros(result.outcome.reset_after));
     DescriptorStatus {
         code: code.into(),
         current_limit: Some(RateLimit {
             requests_per_unit: quota.limit,
             unit: proto_unit(quota.window.unit).into(),
             unit_multiplier: (count > 1).then_some(proto::UInt32Value { value: count }),
-            name: said.name.to_owned(),
+            name: result.name.to_owned(),
         }),
-        limit_remaining: said.finding.remaining,
+        limit_remaining: result.outcome.remaining,
         duration_until_reset: Some(proto::Duration {
             seconds: i64::try_from(reset).unwrap_or(i64::MAX),
             nanos: 0,
@@ -179,15 +191,15 @@ fn status(said: Option<&Said<'_>>) -> DescriptorStatus {
     }
 }
 
-fn headers(judgement: &Judgement) -> Vec<proto::HeaderValue> {
-    let Some(headers) = Headers::of(judgement) else {
+fn headers(verdict: &Verdict) -> Vec<proto::HeaderValue> {
+    let Some(headers) = Headers::of(verdict) else {
         return vec![];
     };
     let header = |(key, value): (&str, String)| proto::HeaderValue {
         key: key.to_owned(),
         value,
     };
-    [(LEFT, headers.left), (POLICY, headers.policy)]
+    [(RATE_LIMIT, headers.rate_limit), (POLICY, headers.policy)]
         .map(header)
         .into()
 }

@@ -8,8 +8,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
 use axum::routing::post;
-use quorate_node::health::Vitals;
-use quorate_node::http::admission::{Admission, Held};
+use quorate_node::health::StatusSource;
+use quorate_node::http::admission::{Admission, ConnectionUsage};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
@@ -21,7 +21,7 @@ use crate::envoy::{self, Envoy};
 use crate::unary::{ReadError, Unary, reply};
 
 /// The descriptors of Envoy's service and of the batch service.
-const LIMITS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/services.bin"));
+const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/services.bin"));
 /// The service names for health checks. The empty name stands for the whole server.
 const SERVICES: [&str; 3] = [
     "",
@@ -29,68 +29,84 @@ const SERVICES: [&str; 3] = [
     "quorate.ratelimiter.v1.RateLimitBatchService",
 ];
 /// Health and reflection requests hold only a name. tonic's default would allow 4 MiB per call.
-const LONGEST_OF_TOOLS: usize = 1024;
+const MAX_TOOL_MESSAGE_BYTES: usize = 1024;
 /// How often readiness is copied to the gRPC health service.
-const LATE: Duration = Duration::from_millis(100);
+const HEALTH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The routes of the single and batch rate limit services. Requests above `max_request_bytes` are refused.
-pub fn limits(envoy: Envoy, admission: Arc<Admission>, max_request_bytes: usize) -> Router {
+pub fn rate_limit_routes(
+    envoy: Envoy,
+    admission: Arc<Admission>,
+    max_request_bytes: usize,
+) -> Router {
     let unary = Unary {
         admission,
         max_request_bytes,
     };
     Router::new()
-        .route(envoy::ROUTE, post(one))
-        .route(batch::ROUTE, post(many))
+        .route(envoy::ROUTE, post(should_rate_limit))
+        .route(batch::ROUTE, post(should_rate_limit_batch))
         .with_state(Arc::new((envoy, unary)))
 }
 
-async fn one(State(shared): State<Arc<(Envoy, Unary)>>, held: Held, body: Body) -> Response {
+async fn should_rate_limit(
+    State(shared): State<Arc<(Envoy, Unary)>>,
+    usage: ConnectionUsage,
+    body: Body,
+) -> Response {
     let (envoy, unary) = &*shared;
     let answer = async {
-        let request = match unary.read(&held, body).await {
+        let request = match unary.read(&usage, body).await {
             Err(ReadError::TooLong) => return Ok(Envoy::refuse_oversized()),
             request => request?,
         };
         Envoy::check(&request)?;
-        Ok(envoy.answer(&request).await)
+        Ok(envoy.should_rate_limit(&request).await)
     };
     reply(answer.await)
 }
 
-async fn many(State(shared): State<Arc<(Envoy, Unary)>>, held: Held, body: Body) -> Response {
+async fn should_rate_limit_batch(
+    State(shared): State<Arc<(Envoy, Unary)>>,
+    usage: ConnectionUsage,
+    body: Body,
+) -> Response {
     let (envoy, unary) = &*shared;
-    reply(async { batch::answer(envoy, unary.read(&held, body).await?).await }.await)
+    reply(async { batch::handle(envoy, unary.read(&usage, body).await?).await }.await)
 }
 
 /// The health and reflection routes. Older tools know only reflection `v1alpha`.
-pub fn routes(health: &HealthReporter) -> anyhow::Result<Router> {
+pub fn tool_routes(health: &HealthReporter) -> anyhow::Result<Router> {
     let told = || {
         Builder::configure()
-            .register_encoded_file_descriptor_set(LIMITS)
+            .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let health = HealthService::from_health_reporter(health.clone());
     let health = tonic_health::pb::health_server::HealthServer::new(health);
-    let health = health.max_decoding_message_size(LONGEST_OF_TOOLS);
+    let health = health.max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES);
     Ok(Router::new()
         .route_service("/grpc.health.v1.Health/{*method}", health)
         .route_service(
             "/grpc.reflection.v1.ServerReflection/{*method}",
             told()
                 .build_v1()?
-                .max_decoding_message_size(LONGEST_OF_TOOLS),
+                .max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES),
         )
         .route_service(
             "/grpc.reflection.v1alpha.ServerReflection/{*method}",
             told()
                 .build_v1alpha()?
-                .max_decoding_message_size(LONGEST_OF_TOOLS),
+                .max_decoding_message_size(MAX_TOOL_MESSAGE_BYTES),
         ))
 }
 
 /// Publishes the member's readiness as gRPC health until shutdown.
-pub async fn tell(mut health: HealthReporter, member: impl Vitals, stop: CancellationToken) {
+pub async fn report_health(
+    mut health: HealthReporter,
+    member: impl StatusSource,
+    stop: CancellationToken,
+) {
     let mut told = None;
     while !stop.is_cancelled() {
         let status = match member.readiness() {
@@ -105,7 +121,7 @@ pub async fn tell(mut health: HealthReporter, member: impl Vitals, stop: Cancell
         }
         tokio::select! {
             () = stop.cancelled() => {}
-            () = sleep(LATE) => {}
+            () = sleep(HEALTH_POLL_INTERVAL) => {}
         }
     }
     for service in SERVICES {
@@ -125,13 +141,13 @@ mod tests {
     use super::*;
 
     /// Sends one message of less than 256 bytes and returns the response body.
-    async fn ask(health: &HealthReporter, path: &str, message: &[u8]) -> Vec<u8> {
+    async fn call(health: &HealthReporter, path: &str, message: &[u8]) -> Vec<u8> {
         let body = [&[0, 0, 0, 0, message.len() as u8], message].concat();
         let request = ::http::Request::post(path)
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(Body::from(body));
-        let routes = routes(health).unwrap();
+        let routes = tool_routes(health).unwrap();
         let response = routes.oneshot(request.unwrap()).await.unwrap();
         to_bytes(response.into_body(), usize::MAX)
             .await
@@ -140,7 +156,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn tools_are_told_what_there_is_and_whether_it_serves() {
+    async fn reflection_and_health_are_served() {
         let (health, name) = (HealthReporter::new(), SERVICES[1]);
         for version in ["v1", "v1alpha"] {
             let path = format!("/grpc.reflection.{version}.ServerReflection/ServerReflectionInfo");
@@ -148,11 +164,11 @@ mod tests {
             let of_symbol = [&[0x22, name.len() as u8], name.as_bytes()].concat();
             for message in [b"\x3a\x01*", &of_symbol[..]] {
                 let said =
-                    String::from_utf8_lossy(&ask(&health, &path, message).await).into_owned();
+                    String::from_utf8_lossy(&call(&health, &path, message).await).into_owned();
                 assert!(said.contains("RateLimitService"), "{said}");
             }
         }
-        let serves = ask(&health, "/grpc.health.v1.Health/Check", b"").await;
+        let serves = call(&health, "/grpc.health.v1.Health/Check", b"").await;
         assert_eq!(serves, [0, 0, 0, 0, 2, 8, 1]);
     }
 }

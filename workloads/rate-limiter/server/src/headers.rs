@@ -4,28 +4,28 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use crate::judgement::{Judgement, Said};
+use crate::verdict::{RuleResult, Verdict};
 
 /// The header with the remaining quota.
-pub const LEFT: &str = "ratelimit";
+pub const RATE_LIMIT: &str = "ratelimit";
 /// The header with the limits.
 pub const POLICY: &str = "ratelimit-policy";
 
 /// The legacy headers: limit, remaining hits, and seconds until reset.
-pub const TRIPLET: [&str; 3] = [
+pub const LEGACY_HEADERS: [&str; 3] = [
     "x-ratelimit-limit",
     "x-ratelimit-remaining",
     "x-ratelimit-reset",
 ];
 
 /// The values of [`LEGACY_HEADERS`]. `None` if no enforcing rule matched.
-pub fn triplet(judgement: &Judgement) -> Option<[u64; 3]> {
-    let said = judgement.said().filter(|said| !said.claim.is_shadow);
-    let tightest = said.min_by_key(Said::tightness)?;
-    let reset = Duration::from_micros(tightest.finding.fresh_in);
+pub fn legacy_values(verdict: &Verdict) -> Option<[u64; 3]> {
+    let result = verdict.results().filter(|result| !result.claim.is_shadow);
+    let tightest = result.min_by_key(RuleResult::tightness)?;
+    let reset = Duration::from_micros(tightest.outcome.reset_after);
     Some([
         tightest.claim.quota.limit.into(),
-        tightest.finding.remaining.into(),
+        tightest.outcome.remaining.into(),
         seconds(reset),
     ])
 }
@@ -34,32 +34,32 @@ pub fn triplet(judgement: &Judgement) -> Option<[u64; 3]> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Headers {
     /// The value of [`RATE_LIMIT`].
-    pub left: String,
+    pub rate_limit: String,
     /// The value of [`POLICY`].
     pub policy: String,
 }
 
 impl Headers {
     /// Returns `None` if no enforcing rule matched.
-    pub fn of(judgement: &Judgement) -> Option<Self> {
+    pub fn of(verdict: &Verdict) -> Option<Self> {
         let mut headers = Self::default();
-        for said in judgement.said().filter(|said| !said.claim.is_shadow) {
-            let (quota, finding) = (&said.claim.quota, said.finding);
-            let comma = match headers.left.is_empty() {
+        for result in verdict.results().filter(|result| !result.claim.is_shadow) {
+            let (quota, finding) = (&result.claim.quota, result.outcome);
+            let comma = match headers.rate_limit.is_empty() {
                 true => "",
                 false => ", ",
             };
-            let (name, left) = (said.name, finding.remaining);
-            let reset = seconds(Duration::from_micros(finding.fresh_in));
+            let (name, left) = (result.name, finding.remaining);
+            let reset = seconds(Duration::from_micros(finding.reset_after));
             let window = seconds(Duration::from_micros(quota.window.length()));
-            let _ = write!(headers.left, "{comma}\"{name}\";r={left};t={reset}");
+            let _ = write!(headers.rate_limit, "{comma}\"{name}\";r={left};t={reset}");
             let _ = write!(
                 headers.policy,
                 "{comma}\"{name}\";q={};w={window}",
                 quota.limit
             );
         }
-        (!headers.left.is_empty()).then_some(headers)
+        (!headers.rate_limit.is_empty()).then_some(headers)
     }
 }
 

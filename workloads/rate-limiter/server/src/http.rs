@@ -11,19 +11,19 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
 use axum::{Json, Router};
 use futures::future::join_all;
-use quorate_node::http::admission::{Admission, Held};
+use quorate_node::http::admission::{Admission, ConnectionUsage};
 use quorate_node::http::body::{self, Object, object};
-use quorate_node::http::problem::{Refusal, bad_request, no_such_method, no_such_path};
-use quorate_rate_limiter_core::{Act, Ask, OnPartition, Purpose, Sharing, Source};
+use quorate_node::http::problem::{ApiError, bad_request, no_such_method, no_such_path};
+use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, Sharing, Source};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::headers::{Headers, LEFT, POLICY, TRIPLET, triplet};
-use crate::judgement::{Judgement, Said};
-use crate::limiter::{Limiter, TOGETHER};
+use crate::headers::{Headers, LEGACY_HEADERS, POLICY, RATE_LIMIT, legacy_values};
+use crate::limiter::{Limiter, MAX_CONCURRENT_CHECKS};
+use crate::verdict::{RuleResult, Verdict};
 
 /// How long a client has to send a request body.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the handlers share.
 pub struct Api {
@@ -39,7 +39,7 @@ pub struct Api {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Check {
+struct CheckRequest {
     #[serde(default)]
     domain: String,
     #[serde(default)]
@@ -50,23 +50,23 @@ struct Check {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Checks {
-    checks: Vec<Object<Check>>,
+struct BatchRequest {
+    checks: Vec<Object<CheckRequest>>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Answer {
+struct CheckResponse {
     allowed: bool,
     /// Leaky bucket: how long the caller should delay the request.
-    #[serde(skip_serializing_if = "is_nothing")]
+    #[serde(skip_serializing_if = "is_zero")]
     delay_ms: u64,
-    rules: Vec<RuleAnswer>,
+    rules: Vec<RuleResponse>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct RuleAnswer {
+struct RuleResponse {
     name: String,
     allowed: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -81,18 +81,18 @@ struct RuleAnswer {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Explanation {
+struct ExplainResponse {
     allowed: bool,
-    #[serde(skip_serializing_if = "is_nothing")]
+    #[serde(skip_serializing_if = "is_zero")]
     delay_ms: u64,
-    rules: Vec<Explained>,
+    rules: Vec<RuleExplanation>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Explained {
+struct RuleExplanation {
     #[serde(flatten)]
-    answer: RuleAnswer,
+    answer: RuleResponse,
     /// How members share this limit.
     sharing: Sharing,
     /// The member that decided.
@@ -103,20 +103,20 @@ struct Explained {
     #[serde(skip_serializing_if = "Option::is_none")]
     on_partition: Option<OnPartition>,
     /// How long lost usage may still count.
-    #[serde(skip_serializing_if = "is_nothing")]
+    #[serde(skip_serializing_if = "is_zero")]
     in_doubt_ms: u64,
 }
 
 #[derive(Serialize)]
-struct Answers {
-    results: Vec<Answer>,
+struct BatchResponse {
+    results: Vec<CheckResponse>,
 }
 
 fn one() -> u32 {
     1
 }
 
-fn is_nothing(number: &u64) -> bool {
+fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
@@ -141,49 +141,49 @@ impl Api {
 
     async fn read<T: DeserializeOwned>(
         &self,
-        held: &Held,
+        usage: &ConnectionUsage,
         headers: &HeaderMap,
         body: Body,
-    ) -> Result<T, Refusal> {
+    ) -> Result<T, ApiError> {
         let (limit, name) = (self.max_request_bytes, "max-request-bytes");
-        let _admitted = self.admission.admit(held, headers, limit, "body", name)?;
-        object(&body::read(body, PATIENCE, limit, name).await?)
+        let _admitted = self.admission.admit(usage, headers, limit, "body", name)?;
+        object(&body::read(body, BODY_TIMEOUT, limit, name).await?)
     }
 
-    async fn judge(&self, check: &Check, purpose: Purpose) -> Judgement {
+    async fn evaluate(&self, check: &CheckRequest, purpose: DecisionMode) -> Verdict {
         let entries = check.descriptor.iter();
         let entries: Vec<_> = entries
             .map(|(key, value)| (key.as_str(), value.as_str()))
             .collect();
-        let ask = Ask {
+        let descriptor = Descriptor {
             domain: &check.domain,
             entries: &entries,
             cost: check.cost,
-            act: Act::Take,
-            own: None,
+            action: Action::Consume,
+            limit_override: None,
         };
-        self.limiter.judge(&[ask], purpose).await
+        self.limiter.evaluate(&[descriptor], purpose).await
     }
 
-    fn explained(&self, answer: RuleAnswer, said: &Said<'_>) -> Explained {
-        let source = said.finding.source;
+    fn explained(&self, answer: RuleResponse, result: &RuleResult<'_>) -> RuleExplanation {
+        let source = result.outcome.source;
         let owner = match source {
-            Source::Doubt(_) if said.claim.sharing == Sharing::Gossip => None,
-            Source::Counter | Source::Doubt(_) => self.limiter.owner(said.claim),
-            Source::Loan(_) | Source::Hearsay(_) | Source::Alone => None,
+            Source::InDoubt(_) if result.claim.sharing == Sharing::Gossip => None,
+            Source::Counter | Source::InDoubt(_) => self.limiter.owner(result.claim),
+            Source::Lease(_) | Source::Gossip(_) | Source::LocalFallback => None,
         };
-        Explained {
+        RuleExplanation {
             answer,
-            sharing: said.claim.sharing,
+            sharing: result.claim.sharing,
             decided_by: owner.unwrap_or_else(|| self.name.clone()),
             age_ms: match source {
-                Source::Loan(age) | Source::Hearsay(age) => age.div_ceil(1000),
-                Source::Counter | Source::Alone | Source::Doubt(_) => 0,
+                Source::Lease(age) | Source::Gossip(age) => age.div_ceil(1000),
+                Source::Counter | Source::LocalFallback | Source::InDoubt(_) => 0,
             },
-            on_partition: matches!(source, Source::Alone | Source::Doubt(_))
-                .then_some(said.claim.on_partition),
+            on_partition: matches!(source, Source::LocalFallback | Source::InDoubt(_))
+                .then_some(result.claim.on_partition),
             in_doubt_ms: match source {
-                Source::Doubt(rest) => rest.div_ceil(1000),
+                Source::InDoubt(rest) => rest.div_ceil(1000),
                 _ => 0,
             },
         }
@@ -191,7 +191,7 @@ impl Api {
 }
 
 /// Whether the client asked for the `X-RateLimit-*` headers.
-fn wants_triplet(uri: &Uri) -> Result<bool, Refusal> {
+fn wants_legacy_headers(uri: &Uri) -> Result<bool, ApiError> {
     match uri.query() {
         None | Some("") => Ok(false),
         Some(query) if query.eq_ignore_ascii_case("headers=X-RateLimit") => Ok(true),
@@ -206,25 +206,27 @@ async fn check(
     State(api): State<Arc<Api>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
+    usage: ConnectionUsage,
     body: Body,
-) -> Result<Response, Refusal> {
-    let wants_triplet = wants_triplet(&uri)?;
-    let asked: Check = api.read(&held, &headers, body).await?;
-    let judgement = api.judge(&asked, Purpose::Decide).await;
-    let mut response = match judgement.is_allowed() {
-        true => Json(answer(&judgement)).into_response(),
-        false => refusal(&judgement).into_response(),
+) -> Result<Response, ApiError> {
+    let wants_legacy = wants_legacy_headers(&uri)?;
+    let request: CheckRequest = api.read(&usage, &headers, body).await?;
+    let verdict = api.evaluate(&request, DecisionMode::Decide).await;
+    let mut response = match verdict.is_allowed() {
+        true => Json(check_response(&verdict)).into_response(),
+        false => over_limit_error(&verdict).into_response(),
     };
-    if let Some(told) = Headers::of(&judgement) {
-        for (name, value) in [(LEFT, told.left), (POLICY, told.policy)] {
+    if let Some(told) = Headers::of(&verdict) {
+        for (name, value) in [(RATE_LIMIT, told.rate_limit), (POLICY, told.policy)] {
             if let Ok(value) = HeaderValue::try_from(value) {
                 response.headers_mut().insert(name, value);
             }
         }
     }
-    if let Some(values) = triplet(&judgement).filter(|_| wants_triplet) {
-        let told = TRIPLET.into_iter().zip(values.map(HeaderValue::from));
+    if let Some(values) = legacy_values(&verdict).filter(|_| wants_legacy) {
+        let told = LEGACY_HEADERS
+            .into_iter()
+            .zip(values.map(HeaderValue::from));
         told.for_each(|(name, value)| drop(response.headers_mut().insert(name, value)));
     }
     Ok(response)
@@ -233,56 +235,58 @@ async fn check(
 async fn batch(
     State(api): State<Arc<Api>>,
     headers: HeaderMap,
-    held: Held,
+    usage: ConnectionUsage,
     body: Body,
-) -> Result<Json<Answers>, Refusal> {
-    let asked: Checks = api.read(&held, &headers, body).await?;
-    let mut results = Vec::with_capacity(asked.checks.len());
+) -> Result<Json<BatchResponse>, ApiError> {
+    let request: BatchRequest = api.read(&usage, &headers, body).await?;
+    let mut results = Vec::with_capacity(request.checks.len());
     // Run concurrently, so that the timeouts for an unreachable owner do not add up.
-    for checks in asked.checks.chunks(TOGETHER) {
-        let judged = checks.iter().map(|it| api.judge(&it.0, Purpose::Decide));
-        results.extend(join_all(judged).await.iter().map(answer));
+    for checks in request.checks.chunks(MAX_CONCURRENT_CHECKS) {
+        let judged = checks
+            .iter()
+            .map(|it| api.evaluate(&it.0, DecisionMode::Decide));
+        results.extend(join_all(judged).await.iter().map(check_response));
     }
-    Ok(Json(Answers { results }))
+    Ok(Json(BatchResponse { results }))
 }
 
 async fn explain(
     State(api): State<Arc<Api>>,
     headers: HeaderMap,
-    held: Held,
+    usage: ConnectionUsage,
     body: Body,
-) -> Result<Json<Explanation>, Refusal> {
-    let asked: Check = api.read(&held, &headers, body).await?;
-    let judgement = api.judge(&asked, Purpose::Explain).await;
-    let told = answer(&judgement);
-    let rules = told.rules.into_iter().zip(judgement.said());
-    Ok(Json(Explanation {
+) -> Result<Json<ExplainResponse>, ApiError> {
+    let request: CheckRequest = api.read(&usage, &headers, body).await?;
+    let verdict = api.evaluate(&request, DecisionMode::Explain).await;
+    let told = check_response(&verdict);
+    let rules = told.rules.into_iter().zip(verdict.results());
+    Ok(Json(ExplainResponse {
         allowed: told.allowed,
         delay_ms: told.delay_ms,
         rules: rules
-            .map(|(answer, said)| api.explained(answer, &said))
+            .map(|(answer, result)| api.explained(answer, &result))
             .collect(),
     }))
 }
 
-fn answer(judgement: &Judgement) -> Answer {
-    let rules = judgement.said().map(|said| {
-        let (quota, finding) = (&said.claim.quota, said.finding);
-        let retry = said.retry_after().filter(|_| !finding.fits);
-        RuleAnswer {
-            name: said.name.to_owned(),
-            allowed: finding.fits,
-            shadow: said.claim.is_shadow,
+fn check_response(verdict: &Verdict) -> CheckResponse {
+    let rules = verdict.results().map(|result| {
+        let (quota, finding) = (&result.claim.quota, result.outcome);
+        let retry = result.retry_after().filter(|_| !finding.is_within_limit);
+        RuleResponse {
+            name: result.name.to_owned(),
+            allowed: finding.is_within_limit,
+            shadow: result.claim.is_shadow,
             limit: quota.limit,
             window_ms: quota.window.length() / 1000,
             remaining: finding.remaining,
-            reset_ms: finding.fresh_in.div_ceil(1000),
+            reset_ms: finding.reset_after.div_ceil(1000),
             retry_after_ms: retry.map(milliseconds),
         }
     });
-    Answer {
-        allowed: judgement.is_allowed(),
-        delay_ms: milliseconds(judgement.delay()),
+    CheckResponse {
+        allowed: verdict.is_allowed(),
+        delay_ms: milliseconds(verdict.delay()),
         rules: rules.collect(),
     }
 }
@@ -296,16 +300,16 @@ fn milliseconds(time: Duration) -> u64 {
 }
 
 /// The 429 error, naming the rule that blocks longest. It has no `Retry-After` if the cost exceeds the rule's capacity.
-fn refusal(judgement: &Judgement) -> Refusal {
-    let refusing = judgement.said().filter(Said::refuses);
-    let longest = refusing.max_by_key(|said| said.retry_after().unwrap_or(Duration::MAX));
-    let detail = longest.as_ref().map_or_else(String::new, |said| {
-        let name = said.name;
-        match said.retry_after() {
-            _ if said.finding.is_crowded_out => {
+fn over_limit_error(verdict: &Verdict) -> ApiError {
+    let refusing = verdict.results().filter(RuleResult::is_over_limit);
+    let longest = refusing.max_by_key(|result| result.retry_after().unwrap_or(Duration::MAX));
+    let detail = longest.as_ref().map_or_else(String::new, |result| {
+        let name = result.name;
+        match result.retry_after() {
+            _ if result.outcome.is_out_of_capacity => {
                 format!("All counters are in use, and the rule {name} needs another: raise limits.maxCounters.")
             }
-            Some(after) if matches!(said.finding.source, Source::Doubt(_)) => {
+            Some(after) if matches!(result.outcome.source, Source::InDoubt(_)) => {
                 let seconds = after.as_secs_f64();
                 format!("What was counted for the rule {name} is lost, and its onPartition refuses this. Try again in {seconds:.3} s.")
             }
@@ -314,14 +318,14 @@ fn refusal(judgement: &Judgement) -> Refusal {
                 format!("It is over the limit of the rule {name}. Try again in {seconds:.3} s.")
             }
             None => {
-                let most = said.claim.quota.most();
+                let most = result.claim.quota.capacity();
                 format!("The rule {name} never lets more than {most} through at once.")
             }
         }
     });
     let status = StatusCode::TOO_MANY_REQUESTS;
-    let refusal = Refusal::new(status, "quota-exceeded", "Quota exceeded", detail);
-    match longest.and_then(|said| said.retry_after()) {
+    let refusal = ApiError::new(status, "quota-exceeded", "Quota exceeded", detail);
+    match longest.and_then(|result| result.retry_after()) {
         Some(after) => refusal.retry_after(after),
         None => refusal,
     }

@@ -5,14 +5,13 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod accept;
-mod archive;
 mod batch;
+mod checkpointer;
+mod counter_store;
 mod envoy;
 mod grpc;
 mod headers;
 mod http;
-mod judgement;
-mod ledger;
 mod limiter;
 mod member;
 mod metadata;
@@ -21,14 +20,15 @@ mod password;
 mod peers;
 mod proto;
 mod redis;
-mod rulebook;
+mod rule_store;
 mod rules;
 mod rules_record;
 mod settings;
+mod status;
 #[cfg(test)]
 mod tests;
 mod unary;
-mod vitals;
+mod verdict;
 
 use std::process::ExitCode;
 

@@ -3,22 +3,22 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_rate_limiter_core::{Ask, Claim, Decision, Overdraft, Purpose};
+use quorate_rate_limiter_core::{Claim, Decision, DecisionMode, Descriptor, Overdraft};
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 
-use crate::judgement::Judgement;
-use crate::ledger::Ledger;
+use crate::counter_store::CounterStore;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
-use crate::rulebook::Rulebook;
+use crate::rule_store::RuleStore;
+use crate::verdict::Verdict;
 
 /// Requests of one batch or pipeline that are decided concurrently, so that their forwarded requests share a write.
-pub const TOGETHER: usize = 256;
+pub const MAX_CONCURRENT_CHECKS: usize = 256;
 
 /// Matches descriptors against the rules, and decides locally or through the cluster.
 pub struct Limiter {
-    rulebook: Arc<Rulebook>,
-    ledger: Arc<Ledger>,
+    rule_store: Arc<RuleStore>,
+    store: Arc<CounterStore>,
     max_counters: usize,
     /// `None` in standalone mode.
     peers: Option<Arc<Peers>>,
@@ -30,14 +30,14 @@ pub struct Limiter {
 impl Limiter {
     /// Creates a limiter.
     pub fn new(
-        rulebook: Arc<Rulebook>,
-        (ledger, max_counters): (Arc<Ledger>, usize),
+        rule_store: Arc<RuleStore>,
+        (store, max_counters): (Arc<CounterStore>, usize),
         peers: Option<Arc<Peers>>,
         metrics: Metrics,
     ) -> Self {
         Self {
-            rulebook,
-            ledger,
+            rule_store,
+            store,
             max_counters,
             peers,
             metrics,
@@ -47,14 +47,14 @@ impl Limiter {
     }
 
     /// Decides all descriptors of a request atomically.
-    pub async fn judge(&self, asks: &[Ask<'_>], purpose: Purpose) -> Judgement {
-        let page = self.rulebook.page();
-        let request = page.rules.claims(asks);
+    pub async fn evaluate(&self, descriptors: &[Descriptor<'_>], mode: DecisionMode) -> Verdict {
+        let snapshot = self.rule_store.snapshot();
+        let request = snapshot.rules.claims(descriptors);
         let claims = &request.claims;
-        let mut decision = self.decide(claims, purpose).await;
-        if purpose == Purpose::Decide {
-            if let Some(overdraft) = Overdraft::of(&page.rules, claims, &decision) {
-                let charged = self.decide(overdraft.charges(), purpose).await;
+        let mut decision = self.decide(claims, mode).await;
+        if mode == DecisionMode::Decide {
+            if let Some(overdraft) = Overdraft::of(&snapshot.rules, claims, &decision) {
+                let charged = self.decide(overdraft.charges(), mode).await;
                 overdraft.update(&mut decision, &charged);
             }
             let counter = match decision.is_allowed {
@@ -62,37 +62,37 @@ impl Limiter {
                 false => &self.refused,
             };
             counter.fetch_add(1, Ordering::Relaxed);
-            let said = claims.iter().zip(&decision.findings);
-            said.for_each(|(claim, finding)| self.metrics.count(&page.tally, claim, finding));
+            let said = claims.iter().zip(&decision.results);
+            said.for_each(|(claim, finding)| self.metrics.count(&snapshot.metrics, claim, finding));
         }
-        Judgement::new(page, request, decision)
+        Verdict::new(snapshot, request, decision)
     }
 
-    async fn decide(&self, claims: &[Claim], purpose: Purpose) -> Decision {
+    async fn decide(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
         match &self.peers {
-            Some(peers) => peers.decide(claims, purpose).await,
-            None => self.ledger.decide(claims, purpose),
+            Some(peers) => peers.decide(claims, mode).await,
+            None => self.store.decide(claims, mode),
         }
     }
 
     /// The owner of a claim's counter. `None` in standalone mode.
     pub fn owner(&self, claim: &Claim) -> Option<String> {
-        self.peers.as_ref()?.owner(claim.root)
+        self.peers.as_ref()?.owner(claim.shard_key)
     }
 
     /// Sweeps expired counters and updates the counter gauge.
     pub fn tick(&self) {
-        self.ledger.tidy();
-        self.metrics.counters.set(self.ledger.len() as i64);
+        self.store.sweep();
+        self.metrics.counters.set(self.store.len() as i64);
     }
 
     /// The RateLimiter section of the status document.
     pub fn status(&self) -> RateLimiterMemberStatus {
-        let page = self.rulebook.page();
+        let snapshot = self.rule_store.snapshot();
         RateLimiterMemberStatus {
-            rules: page.rules.len() as u64,
-            rules_version: page.version,
-            counters: self.ledger.len() as u64,
+            rules: snapshot.rules.len() as u64,
+            rules_version: snapshot.version,
+            counters: self.store.len() as u64,
             max_counters: self.max_counters as u64,
             allowed: self.allowed.load(Ordering::Relaxed),
             refused: self.refused.load(Ordering::Relaxed),
@@ -101,6 +101,6 @@ impl Limiter {
 
     /// Why the latest rules could not be loaded, if so.
     pub fn problem(&self) -> Option<String> {
-        self.rulebook.problem()
+        self.rule_store.problem()
     }
 }

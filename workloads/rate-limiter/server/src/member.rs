@@ -9,18 +9,20 @@ use futures::future::OptionFuture;
 use prometheus::Registry;
 use quorate_group::GroupVitals;
 use quorate_group::admin::Admin;
-use quorate_node::about::About;
 use quorate_node::address::own_names;
-use quorate_node::conn::Demand;
-use quorate_node::descriptors::Descriptors;
-use quorate_node::faces::{FEW_CONNECTIONS, FEW_DESCRIPTORS, Face, Faces};
+use quorate_node::conn::ClientAuth;
+use quorate_node::fd_limit::FdLimit;
 use quorate_node::health::{Health, Heartbeat};
 use quorate_node::http::admission::Admission;
-use quorate_node::http::callers::Callers;
-use quorate_node::live_file::LiveFile;
+use quorate_node::http::origin_policy::OriginPolicy;
+use quorate_node::http_listeners::{
+    ADMIN_MAX_CONNECTIONS, ADMIN_MAX_FDS, HttpListener, HttpListeners,
+};
+use quorate_node::member_info::MemberInfo;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::Tls;
+use quorate_node::watched_file::WatchedFile;
 use quorate_node::{listen, metrics, password, telemetry, tls};
 use quorate_rate_limiter_core::ring;
 use tokio::net::TcpListener;
@@ -29,19 +31,19 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::server::HealthReporter;
 
 use crate::accept::accept;
-use crate::archive;
+use crate::checkpointer;
+use crate::counter_store::CounterStore;
 use crate::envoy::Envoy;
 use crate::grpc;
 use crate::http::Api;
-use crate::ledger::Ledger;
 use crate::limiter::Limiter;
 use crate::metrics::Metrics;
 use crate::password::{Password, guarded};
-use crate::peers::{self, GROUP, Government, Peers};
+use crate::peers::{self, GROUP, MetadataGroup, Peers};
 use crate::redis::Redis;
-use crate::rulebook::{self, Rulebook};
+use crate::rule_store::{self, RuleStore};
 use crate::settings::{MemberSettings, Mode};
-use crate::vitals::{MemberVitals, Seated};
+use crate::status::{ClusterStatus, StatusReporter};
 use crate::{FEATURE_LEVEL, KIND, VERSION};
 
 /// How often counters are swept. Each sweep also proves that their lock is not stuck.
@@ -49,14 +51,14 @@ const TICK: Duration = Duration::from_millis(100);
 /// Liveness fails after this long without a sweep.
 const STALLED_AFTER: Duration = Duration::from_secs(30);
 /// File descriptors reserved for the Raft group's storage and connections, and for peer connections.
-const DESCRIPTORS_OF_CLUSTER: usize = 2 * FEW_DESCRIPTORS + 192 + MOST_PEERS + MOST_MEMBERS;
-const MOST_MEMBERS: usize = 100;
+const CLUSTER_FDS: usize = 2 * ADMIN_MAX_FDS + 192 + MAX_PEER_CONNECTIONS + MAX_MEMBERS;
+const MAX_MEMBERS: usize = 100;
 /// Inbound peer connections. Each member may have one, a second while reconnecting, and one for forwarded requests.
-const MOST_PEERS: usize = 3 * MOST_MEMBERS;
+const MAX_PEER_CONNECTIONS: usize = 3 * MAX_MEMBERS;
 /// The timeout of a Raft membership change.
-const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Clients have drained by then, so the group only needs time to transfer leadership.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs the member until shutdown.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
@@ -65,23 +67,26 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let password = settings.password_file.as_deref().map(password::read);
     let password = password.transpose()?.map(Password::from);
-    let rules = rulebook::open(settings.rules_file.as_deref())?;
+    let rules = rule_store::open(settings.rules_file.as_deref())?;
     let health = open(&settings, "health", settings.health_port).await?;
     let registry = metrics::registry(KIND, VERSION)?;
     let in_cluster = settings.mode == Mode::Cluster;
-    let promised = match in_cluster {
-        true => FEW_DESCRIPTORS + DESCRIPTORS_OF_CLUSTER,
-        false => FEW_DESCRIPTORS,
+    let reserved = match in_cluster {
+        true => ADMIN_MAX_FDS + CLUSTER_FDS,
+        false => ADMIN_MAX_FDS,
     };
     let wanted = settings.max_connections.saturating_mul(2);
-    let room = Descriptors::claim().clients(promised, wanted)?;
+    let room = FdLimit::raise().max_clients(reserved, wanted)?;
     let max_connections = room.div_ceil(2);
-    let faces = Faces::new(tls.clone(), &registry, stop.clone())?;
-    let ledger = Arc::new(Ledger::new(settings.max_counters));
+    let listeners = HttpListeners::new(tls.clone(), &registry, stop.clone())?;
+    let store = Arc::new(CounterStore::new(settings.max_counters));
     let cluster = match in_cluster {
         true => {
             let tls = tls.clone();
-            Some(govern(&settings, Arc::clone(&ledger), tls, &registry, &faces).await?)
+            Some(
+                start_metadata_group(&settings, Arc::clone(&store), tls, &registry, &listeners)
+                    .await?,
+            )
         }
         false => None,
     };
@@ -91,19 +96,19 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         true => ring::secret(&settings.cluster),
         false => (fastrand::u64(..), fastrand::u64(..)),
     };
-    let rulebook = Arc::new(Rulebook::new(rules, secret, counted.clone()));
+    let rule_store = Arc::new(RuleStore::new(rules, secret, counted.clone()));
     if let Some(file) = settings.rules_file.clone() {
-        tokio::spawn(rulebook::watch(
-            Arc::clone(&rulebook),
-            LiveFile::new(file),
+        tokio::spawn(rule_store::watch(
+            Arc::clone(&rule_store),
+            WatchedFile::new(file),
             !in_cluster,
         ));
     }
     let peers = cluster.as_ref().map(|(peers, _)| Arc::clone(peers));
-    let ledger = (ledger, settings.max_counters);
-    let limiter = Limiter::new(Arc::clone(&rulebook), ledger, peers, counted);
+    let store = (store, settings.max_counters);
+    let limiter = Limiter::new(Arc::clone(&rule_store), store, peers, counted);
     let limiter = Arc::new(limiter);
-    let about = About {
+    let about = MemberInfo {
         kind: KIND,
         version: VERSION,
         feature_level: FEATURE_LEVEL,
@@ -111,28 +116,32 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         name: settings.name.clone(),
         tls: tls.clone(),
     };
-    let seated = cluster.as_ref().map(|(peers, government)| Seated {
+    let cluster_status = cluster.as_ref().map(|(peers, metadata)| ClusterStatus {
         group: GroupVitals {
             about: about.clone(),
             group: GROUP,
-            groups: government.handle.status(),
+            groups: metadata.handle.status(),
             stop: stop.clone(),
         },
-        votes: peers::votes(&settings.name),
+        is_voter: peers::is_voter(&settings.name),
         peers: Arc::clone(peers),
     });
     let heartbeat = Heartbeat::default();
-    let vitals = MemberVitals::new(about, Arc::clone(&limiter), seated, stop.clone());
+    let vitals = StatusReporter::new(about, Arc::clone(&limiter), cluster_status, stop.clone());
     let vitals = Arc::new(vitals);
-    let told = HealthReporter::new();
-    tokio::spawn(grpc::tell(told.clone(), Arc::clone(&vitals), stop.clone()));
+    let grpc_health = HealthReporter::new();
+    tokio::spawn(grpc::report_health(
+        grpc_health.clone(),
+        Arc::clone(&vitals),
+        stop.clone(),
+    ));
     let health_of_member = Health {
         member: Arc::clone(&vitals),
         heartbeat: heartbeat.clone(),
         stalled_after: STALLED_AFTER,
         registry: registry.clone(),
     };
-    faces.serve_health(health, health_of_member.router());
+    listeners.serve_health(health, health_of_member.router());
     let of_redis = Redis {
         limiter: Arc::clone(&limiter),
         tls: tls.clone(),
@@ -141,39 +150,44 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         max_request_bytes: settings.max_request_bytes,
     };
     tokio::spawn(tick(Arc::clone(&limiter), heartbeat));
-    if let Some((peers, government)) = &cluster {
+    if let Some((peers, metadata)) = &cluster {
         let bus = open(&settings, "bus", settings.bus_port).await?;
         let (peers, cluster) = (Arc::clone(peers), settings.cluster.as_str().into());
-        tokio::spawn(answer_peers(bus, Arc::clone(&peers), tls, cluster));
-        let archive = Arc::clone(&government.archive);
-        tokio::spawn(archive::keep(Arc::clone(&archive)));
-        tokio::spawn(peers::copy(Arc::clone(&peers)));
+        tokio::spawn(serve_peers(bus, Arc::clone(&peers), tls, cluster));
+        let checkpointer = Arc::clone(&metadata.checkpointer);
+        tokio::spawn(checkpointer::run(Arc::clone(&checkpointer)));
+        tokio::spawn(peers::replicate(Arc::clone(&peers)));
         tokio::spawn(peers::hand_over(Arc::clone(&peers), move || {
-            archive.is_due();
+            checkpointer.request_checkpoint();
         }));
-        let book = Arc::clone(&rulebook);
-        tokio::spawn(peers::tell(Arc::clone(&peers), move || {
-            book.page().has_gossip
+        let book = Arc::clone(&rule_store);
+        tokio::spawn(peers::run_notifier(Arc::clone(&peers), move || {
+            book.snapshot().has_gossip
         }));
-        match peers::votes(&settings.name) {
-            true => tokio::spawn(peers::keep(peers, rulebook, government.handle.group(GROUP))),
-            false => tokio::spawn(peers::petition(peers, rulebook)),
+        match peers::is_voter(&settings.name) {
+            true => tokio::spawn(peers::run_voter(
+                peers,
+                rule_store,
+                metadata.handle.group(GROUP),
+            )),
+            false => tokio::spawn(peers::run_non_voter(peers, rule_store)),
         };
     }
     let peers = cluster.as_ref().map(|(peers, _)| Arc::clone(peers));
     let opened = async {
         if let Some(peers) = &peers {
-            peers.can_answer().await;
+            peers.wait_until_ready().await;
         }
         let redis = open(&settings, "redis", settings.redis_port).await?;
-        faces.serve(Face {
+        listeners.serve(HttpListener {
             name: "client",
             listener: open(&settings, "client", settings.client_port).await?,
-            demand: Demand::Nothing,
+            client_auth: ClientAuth::Disabled,
             // Envoy sends the name of its upstream cluster as the host, so any host is accepted.
-            callers: Callers::default(),
+            origin_policy: OriginPolicy::default(),
             max_connections,
-            routes: guarded(routes(&settings, &limiter), password).merge(grpc::routes(&told)?),
+            routes: guarded(routes(&settings, &limiter), password)
+                .merge(grpc::tool_routes(&grpc_health)?),
         });
         vitals.opened();
         tracing::info!(
@@ -184,22 +198,22 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         );
         anyhow::Ok(tokio::spawn(of_redis.serve(redis, stop.clone())))
     };
-    let archive = cluster.as_ref().map(|(_, it)| Arc::clone(&it.archive));
+    let checkpointer = cluster.as_ref().map(|(_, it)| Arc::clone(&it.checkpointer));
     let drained = async {
         let redis = stop.run_until_cancelled(opened).await.transpose()?;
         stop.cancelled().await;
         let left = OptionFuture::from(peers.as_deref().map(Peers::leave));
         let ended = async {
-            let _ = tokio::join!(left, faces.drained(), OptionFuture::from(redis));
+            let _ = tokio::join!(left, listeners.drained(), OptionFuture::from(redis));
         };
         drain("replies and counters", settings.drain_timeout(), ended).await;
-        if let Some(archive) = archive {
-            archive.save().await;
+        if let Some(checkpointer) = checkpointer {
+            checkpointer.save().await;
         }
         Ok(())
     };
     match cluster {
-        Some((_, government)) => until_either_ends(government, drained).await?,
+        Some((_, metadata)) => until_either_ends(metadata, drained).await?,
         None => drained.await?,
     }
     tracing::info!("stopped");
@@ -216,62 +230,62 @@ async fn open(
 }
 
 /// Starts the Raft group that stores the ring, and the admin listener for the operator.
-async fn govern(
+async fn start_metadata_group(
     settings: &MemberSettings,
-    ledger: Arc<Ledger>,
+    store: Arc<CounterStore>,
     tls: Option<Arc<Tls>>,
     registry: &Registry,
-    faces: &Faces,
-) -> anyhow::Result<(Arc<Peers>, Government)> {
+    listeners: &HttpListeners,
+) -> anyhow::Result<(Arc<Peers>, MetadataGroup)> {
     let group = open(settings, "peer", settings.peer_port).await?;
     let admin = open(settings, "admin", settings.admin_port).await?;
-    let (peers, government) = peers::start(settings, ledger, group, tls, registry).await?;
-    faces.serve(Face {
+    let (peers, metadata) = peers::start(settings, store, group, tls, registry).await?;
+    listeners.serve(HttpListener {
         name: "admin",
         listener: admin,
-        demand: Demand::Certificate,
-        callers: Callers::of(
+        client_auth: ClientAuth::Required,
+        origin_policy: OriginPolicy::new(
             own_names(&settings.name, &settings.peer_address),
             Patterns::default(),
             Patterns::default(),
         ),
-        max_connections: FEW_CONNECTIONS,
-        routes: Admin::new(government.handle.group(GROUP), ADMIN_PATIENCE).routes(),
+        max_connections: ADMIN_MAX_CONNECTIONS,
+        routes: Admin::new(metadata.handle.group(GROUP), ADMIN_TIMEOUT).routes(),
     });
-    Ok((Arc::new(peers), government))
+    Ok((Arc::new(peers), metadata))
 }
 
 /// Serves peer connections until the process exits.
-async fn answer_peers(
+async fn serve_peers(
     listener: TcpListener,
     peers: Arc<Peers>,
     tls: Option<Arc<Tls>>,
     cluster: Arc<str>,
 ) {
     let stop = CancellationToken::new();
-    let serve = |stream, is_let_in| {
+    let serve = |stream, is_admitted| {
         let (peers, tls) = (Arc::clone(&peers), tls.clone());
         let (cluster, stop) = (Arc::clone(&cluster), stop.clone());
         async move {
-            match is_let_in {
-                true => peers::answer(peers, tls, cluster, stream, stop).await,
+            match is_admitted {
+                true => peers::serve_connection(peers, tls, cluster, stream, stop).await,
                 false => Ok(()),
             }
         }
     };
-    accept(listener, MOST_PEERS, stop.clone(), serve).await;
+    accept(listener, MAX_PEER_CONNECTIONS, stop.clone(), serve).await;
 }
 
 /// Waits for clients to drain and then stops the Raft group. Fails if the group stops first.
 async fn until_either_ends(
-    government: Government,
+    metadata: MetadataGroup,
     drained: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
-    let Government {
+    let MetadataGroup {
         handle,
         mut running,
         ..
-    } = government;
+    } = metadata;
     let mut ended = std::pin::pin!(running.wait());
     tokio::select! {
         ended = &mut ended => {
@@ -280,7 +294,7 @@ async fn until_either_ends(
         }
         drained = drained => drained?,
     }
-    handle.shutdown(LAST_WORDS).await;
+    handle.shutdown(GROUP_SHUTDOWN_TIMEOUT).await;
     Ok(ended.await?)
 }
 
@@ -297,7 +311,7 @@ fn routes(settings: &MemberSettings, limiter: &Arc<Limiter>) -> Router {
         max_request_bytes,
     };
     api.routes()
-        .merge(grpc::limits(envoy, admission, max_request_bytes))
+        .merge(grpc::rate_limit_routes(envoy, admission, max_request_bytes))
 }
 
 async fn tick(limiter: Arc<Limiter>, heartbeat: Heartbeat) {

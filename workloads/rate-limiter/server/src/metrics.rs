@@ -2,27 +2,27 @@
 //! all `decisions`.
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
-use quorate_rate_limiter_core::{Claim, Finding, Rule, Source};
+use quorate_rate_limiter_core::{Claim, ClaimResult, Rule, Source};
 
-use crate::rules::OWN;
+use crate::rules::OVERRIDE_NAME;
 
 /// The values of the `outcome` label.
 const OUTCOMES: [&str; 4] = ["allowed", "near", "over", "shadow"];
 /// The outcome is `near` when less than `1 / NEAR_LIMIT_DIVISOR` of the quota remains.
-const NEAR: u32 = 5;
+const NEAR_LIMIT_DIVISOR: u32 = 5;
 
 /// The member's metrics.
 #[derive(Clone)]
 pub struct Metrics {
     /// The number of entries in the counter table.
     pub counters: IntGauge,
-    crowded_out: IntCounter,
+    capacity_rejections: IntCounter,
     in_doubt: IntCounter,
     decisions: IntCounterVec,
 }
 
 /// Decision counters by rule index and outcome. The last row is for limit overrides.
-pub struct Tally(Vec<[IntCounter; 4]>);
+pub struct RuleMetrics(Vec<[IntCounter; 4]>);
 
 impl Metrics {
     /// Creates and registers the metrics.
@@ -52,18 +52,21 @@ impl Metrics {
         registry.register(Box::new(crowded_out.clone()))?;
         Ok(Self {
             counters,
-            crowded_out,
+            capacity_rejections: crowded_out,
             in_doubt,
             decisions,
         })
     }
 
     /// The decision counters for a rule set. A rule that keeps its name keeps its series.
-    pub fn tally(&self, rules: &[Rule]) -> Tally {
-        let names = rules.iter().map(|rule| rule.name.as_str()).chain([OWN]);
+    pub fn for_rules(&self, rules: &[Rule]) -> RuleMetrics {
+        let names = rules
+            .iter()
+            .map(|rule| rule.name.as_str())
+            .chain([OVERRIDE_NAME]);
         let of_rule =
             |rule: &str| OUTCOMES.map(|outcome| self.decisions.with_label_values(&[rule, outcome]));
-        Tally(names.map(of_rule).collect())
+        RuleMetrics(names.map(of_rule).collect())
     }
 
     /// Removes the series of deleted rules.
@@ -77,19 +80,21 @@ impl Metrics {
     }
 
     /// Records one rule's result.
-    pub fn count(&self, tally: &Tally, claim: &Claim, finding: &Finding) {
-        let outcome = match (finding.fits, claim.is_shadow) {
-            (true, _) if finding.remaining < claim.quota.most().div_ceil(NEAR) => 1,
+    pub fn count(&self, rule_metrics: &RuleMetrics, claim: &Claim, result: &ClaimResult) {
+        let outcome = match (result.is_within_limit, claim.is_shadow) {
+            (true, _) if result.remaining < claim.quota.capacity().div_ceil(NEAR_LIMIT_DIVISOR) => {
+                1
+            }
             (true, _) => 0,
             (false, false) => 2,
             (false, true) => 3,
         };
-        let last = tally.0.len() - 1;
-        tally.0[claim.rule.unwrap_or(last)][outcome].inc();
-        if finding.is_crowded_out {
-            self.crowded_out.inc();
+        let last = rule_metrics.0.len() - 1;
+        rule_metrics.0[claim.rule.unwrap_or(last)][outcome].inc();
+        if result.is_out_of_capacity {
+            self.capacity_rejections.inc();
         }
-        if matches!(finding.source, Source::Doubt(_)) {
+        if matches!(result.source, Source::InDoubt(_)) {
             self.in_doubt.inc();
         }
     }

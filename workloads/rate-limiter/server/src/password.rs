@@ -9,14 +9,14 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use quorate_node::http::problem::Refusal;
-use quorate_resp::is_password;
+use quorate_node::http::problem::ApiError;
+use quorate_resp::password_matches;
 use tonic::Status;
 
 /// The client password.
 pub type Password = Arc<[u8]>;
 
-const WAY_OUT: &str = "Give the password as `Authorization: Bearer PASSWORD`.";
+const HINT: &str = "Give the password as `Authorization: Bearer PASSWORD`.";
 
 /// Requires the password on these routes, if one is set.
 pub fn guarded(routes: Router, password: Option<Password>) -> Router {
@@ -28,23 +28,23 @@ pub fn guarded(routes: Router, password: Option<Password>) -> Router {
 
 async fn guard(State(password): State<Password>, request: Request, next: Next) -> Response {
     let headers = request.headers();
-    if token(headers).is_some_and(|said| is_password(said, &password)) {
+    if token(headers).is_some_and(|given| password_matches(given, &password)) {
         return next.run(request).await;
     }
     let kind = headers.get(CONTENT_TYPE);
     if kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc")) {
-        return Status::unauthenticated(WAY_OUT).into_http();
+        return Status::unauthenticated(HINT).into_http();
     }
     let status = StatusCode::UNAUTHORIZED;
-    let refusal = Refusal::new(status, "no-password", "Password needed", WAY_OUT);
+    let refusal = ApiError::new(status, "no-password", "Password needed", HINT);
     let refusal = refusal.field(AUTHORIZATION.as_str());
     ([(WWW_AUTHENTICATE, "Bearer realm=\"quorate\"")], refusal).into_response()
 }
 
 fn token(headers: &HeaderMap) -> Option<&[u8]> {
     const SCHEME: &[u8] = b"Bearer ";
-    let said = headers.get(AUTHORIZATION)?.as_bytes();
-    let (scheme, token) = said.split_at_checked(SCHEME.len())?;
+    let given = headers.get(AUTHORIZATION)?.as_bytes();
+    let (scheme, token) = given.split_at_checked(SCHEME.len())?;
     scheme.eq_ignore_ascii_case(SCHEME).then_some(token)
 }
 
@@ -56,12 +56,12 @@ mod tests {
     use super::*;
 
     /// Returns the HTTP status and the gRPC status.
-    async fn ask(kind: &str, said: Option<&str>) -> (u16, Option<String>) {
+    async fn ask(kind: &str, given: Option<&str>) -> (u16, Option<String>) {
         let routes = Router::new().fallback(|| async {});
         let routes = guarded(routes, Some(b"open sesame"[..].into()));
         let mut request = Request::post("/").header(CONTENT_TYPE, kind);
-        if let Some(said) = said {
-            request = request.header(AUTHORIZATION, said);
+        if let Some(given) = given {
+            request = request.header(AUTHORIZATION, given);
         }
         let response = routes.oneshot(request.body(Body::empty()).unwrap());
         let response = response.await.unwrap();
@@ -71,15 +71,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_does_not_give_it_is_told_so_in_his_own_protocol() {
+    async fn missing_password_is_rejected_over_http_and_grpc() {
         let (http, grpc) = ("application/json", "application/grpc+proto");
         for kind in [http, grpc] {
             assert_eq!(ask(kind, Some("bearer open sesame")).await, (200, None));
         }
         let wrong = ["Bearer open sesam", "Bearer ", "Basic  open sesame", "B"];
-        for said in wrong.map(Some).into_iter().chain([None]) {
-            assert_eq!(ask(http, said).await, (401, None), "{said:?}");
-            assert_eq!(ask(grpc, said).await, (200, Some("16".into())), "{said:?}");
+        for given in wrong.map(Some).into_iter().chain([None]) {
+            assert_eq!(ask(http, given).await, (401, None), "{given:?}");
+            assert_eq!(
+                ask(grpc, given).await,
+                (200, Some("16".into())),
+                "{given:?}"
+            );
         }
     }
 }

@@ -7,9 +7,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_node::conn::{Conn, Demand};
-use quorate_node::stall::Impatient;
+use quorate_node::conn::{ClientAuth, Conn};
 use quorate_node::tls::Tls;
+use quorate_node::write_timeout::WriteTimeout;
 use quorate_resp::{Limits, Parser};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -22,11 +22,11 @@ use crate::password::Password;
 use commands::Session;
 
 /// A connection is closed if the client reads no replies for this long.
-const STALL: Duration = Duration::from_secs(60);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The limit on arguments per command. No supported command has more than a few.
-const WORDS: usize = 64;
+const MAX_ARGUMENTS: usize = 64;
 /// The minimum free space in the read buffer.
-const PIECE: usize = 4096;
+const READ_BYTES: usize = 4096;
 
 /// The Redis listener's configuration.
 #[derive(Clone)]
@@ -46,33 +46,34 @@ pub struct Redis {
 impl Redis {
     /// Accepts connections until `stop`, then finishes the pending replies.
     pub async fn serve(self, listener: TcpListener, stop: CancellationToken) {
-        let most = self.max_connections;
-        let serve = |stream, is_let_in| self.clone().connection(stream, is_let_in, stop.clone());
-        accept(listener, most, stop.clone(), serve).await;
+        let max_connections = self.max_connections;
+        let serve =
+            |stream, is_admitted| self.clone().connection(stream, is_admitted, stop.clone());
+        accept(listener, max_connections, stop.clone(), serve).await;
     }
 
     async fn connection(
         self,
         stream: TcpStream,
-        is_let_in: bool,
+        is_admitted: bool,
         stop: CancellationToken,
     ) -> io::Result<()> {
-        let conn = Conn::accept(stream, self.tls.as_ref(), Demand::Nothing).await?;
-        let mut conn = Impatient::new(conn, STALL);
-        if !is_let_in {
+        let conn = Conn::accept(stream, self.tls.as_ref(), ClientAuth::Disabled).await?;
+        let mut conn = WriteTimeout::new(conn, WRITE_TIMEOUT);
+        if !is_admitted {
             conn.write_all(b"-ERR max number of clients reached\r\n")
                 .await?;
             return conn.shutdown().await;
         }
         let mut parser = Parser::new(Limits {
-            arguments: WORDS,
+            arguments: MAX_ARGUMENTS,
             bulk: self.max_request_bytes,
             request: self.max_request_bytes,
         });
         let (mut input, mut output) = (Vec::new(), Vec::new());
         let mut session = Session::new(&self.limiter, self.password.as_deref());
-        while !session.ends {
-            input.reserve(PIECE);
+        while !session.is_closing {
+            input.reserve(READ_BYTES);
             let read = tokio::select! {
                 () = stop.cancelled() => break,
                 read = conn.read_buf(&mut input) => read?,
@@ -80,8 +81,8 @@ impl Redis {
             if read == 0 {
                 break;
             }
-            let answered = session.answer(&mut parser, &input, &mut output).await;
-            input.drain(..answered);
+            let consumed = session.process(&mut parser, &input, &mut output).await;
+            input.drain(..consumed);
             conn.write_all(&output).await?;
             conn.flush().await?;
             output.clear();

@@ -6,7 +6,7 @@ use quorate_rate_limiter_core as core;
 use quorate_wire::rate_limiter::{Algorithm, Condition, Mode, OnPartition, Rule, Sharing, Unit};
 
 /// The rule name reported for limit overrides in responses and metrics. It is not a valid name for a rule.
-pub const OWN: &str = "(own)";
+pub const OVERRIDE_NAME: &str = "(own)";
 
 /// Converts validated rules.
 pub fn compiled(rules: &[Rule]) -> Vec<core::Rule> {
@@ -75,16 +75,16 @@ fn quota(rule: &Rule) -> core::Quota {
 
 /// Never returns `None` for a validated condition.
 fn condition(condition: &Condition) -> Option<core::Condition> {
-    let is = condition.value.clone().map(core::Test::Is);
-    let begins = || condition.prefix.clone().map(core::Test::Begins);
+    let is = condition.value.clone().map(core::Matcher::Exact);
+    let begins = || condition.prefix.clone().map(core::Matcher::Prefix);
     let within = || {
-        Some(core::Test::Within(
+        Some(core::Matcher::Network(
             condition.network.as_ref()?.parse().ok()?,
         ))
     };
     let test = is.or_else(begins).or_else(within)?;
     let key = condition.key.clone();
-    Some(core::Condition { key, test })
+    Some(core::Condition { key, matcher: test })
 }
 
 #[cfg(test)]
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_is_one_of_the_core() {
+    fn rule_converts_to_the_core_form() {
         let rules = r#"{"version":1,"rules":[{"name":"a","when":[{"key":"k","network":"10.0.0.0/8"}],"by":["u"],"limit":5,"unit":"Hour","every":2,"algorithm":"LeakyBucket","mode":"Shadow"}]}"#;
         let rules = RuleSet::read(rules).unwrap().rules;
         let window = core::Window {
@@ -104,7 +104,7 @@ mod tests {
         let quota = core::Quota::new(core::Algorithm::LeakyBucket, 5, window);
         let rule = compiled(&rules).remove(0);
         assert_eq!(rule.effect, core::Effect::Shadow(quota));
-        let network = core::Test::Within("10.0.0.0/8".parse().unwrap());
-        assert_eq!(rule.when[0].test, network);
+        let network = core::Matcher::Network("10.0.0.0/8".parse().unwrap());
+        assert_eq!(rule.when[0].matcher, network);
     }
 }

@@ -4,8 +4,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorate_node::address::peer_address_fault;
-use quorate_node::config::{Faults, Settings, check_limits, check_member};
+use quorate_node::address::peer_address_error;
+use quorate_node::config::{ConfigErrors, Settings, check_limits, check_member};
 use quorate_node::telemetry::{LogFilter, LogFormat};
 use quorate_wire::rate_limiter as limits;
 use serde::Serialize;
@@ -118,7 +118,7 @@ impl MemberSettings {
 }
 
 impl Settings for MemberSettings {
-    fn check(&self, faults: &mut Faults) {
+    fn check(&self, faults: &mut ConfigErrors) {
         let ports = [
             ("client_port", self.client_port),
             ("redis_port", self.redis_port),
@@ -130,7 +130,7 @@ impl Settings for MemberSettings {
         let names = (self.cluster.as_str(), self.name.as_str());
         check_member(names, self.bind_address, &ports, faults);
         if self.mode == Mode::Cluster {
-            if let Some(fault) = peer_address_fault(&self.peer_address) {
+            if let Some(fault) = peer_address_error(&self.peer_address) {
                 faults.add("peer_address", fault);
             }
             if self.data_dir.is_none() {
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn every_limit_is_the_one_of_its_row() {
+    fn defaults_match_the_limits_table() {
         let given = serde_json::to_value(load(&[]).unwrap()).unwrap();
         for limit in limits::LIMITS {
             assert_eq!(given[limit.key()], limit.default, "{}", limit.field);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_named() {
+    fn invalid_settings_are_named() {
         for (more, words) in [
             ("--health-port=6379", "--health-port"),
             ("--max-counters=1", "must be 1000 to"),

@@ -12,8 +12,8 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use crate::batch::proto::{RateLimitBatchRequest, RateLimitBatchResponse};
+use crate::counter_store::CounterStore;
 use crate::http::Api;
-use crate::ledger::Ledger;
 use crate::limiter::Limiter;
 use crate::metrics::Metrics;
 use crate::proto::rate_limit_descriptor::{Entry, RateLimitOverride};
@@ -22,7 +22,7 @@ use crate::proto::{
     RateLimitDescriptor, RateLimitRequest, RateLimitResponse, UInt32Value, UInt64Value, Unit,
 };
 use crate::redis::commands::Session;
-use crate::rulebook::Rulebook;
+use crate::rule_store::RuleStore;
 
 const RULES: &str = r#"[
     {"name": "tenant", "by": ["tenant"], "limit": 3, "unit": "Hour"},
@@ -38,17 +38,17 @@ fn rules(version: u64, rules: &str) -> RuleSet {
     RuleSet::read(&format!(r#"{{"version": {version}, "rules": {rules}}}"#)).unwrap()
 }
 
-fn limiter_and_rules() -> (Arc<Limiter>, Arc<Rulebook>) {
+fn limiter_and_rules() -> (Arc<Limiter>, Arc<RuleStore>) {
     limiter_with(rules(1, RULES))
 }
 
-fn limiter_with(set: RuleSet) -> (Arc<Limiter>, Arc<Rulebook>) {
+fn limiter_with(set: RuleSet) -> (Arc<Limiter>, Arc<RuleStore>) {
     let metrics = Metrics::new(&Registry::new()).unwrap();
-    let ledger = (Arc::new(Ledger::new(1000)), 1000);
-    let rulebook = Rulebook::new(set, (1, 2), metrics.clone());
-    let rulebook = Arc::new(rulebook);
-    let limiter = Limiter::new(Arc::clone(&rulebook), ledger, None, metrics);
-    (Arc::new(limiter), rulebook)
+    let ledger = (Arc::new(CounterStore::new(1000)), 1000);
+    let rule_store = RuleStore::new(set, (1, 2), metrics.clone());
+    let rule_store = Arc::new(rule_store);
+    let limiter = Limiter::new(Arc::clone(&rule_store), ledger, None, metrics);
+    (Arc::new(limiter), rule_store)
 }
 
 fn router(limiter: &Arc<Limiter>, has_headers: bool) -> axum::Router {
@@ -62,7 +62,7 @@ fn router(limiter: &Arc<Limiter>, has_headers: bool) -> axum::Router {
         max_request_bytes: 1 << 16,
     };
     api.routes()
-        .merge(crate::grpc::limits(envoy, admission, 1 << 16))
+        .merge(crate::grpc::rate_limit_routes(envoy, admission, 1 << 16))
 }
 
 async fn post(limiter: &Arc<Limiter>, path: &str, body: Value) -> (u16, ::http::HeaderMap, Value) {
@@ -75,7 +75,7 @@ async fn post(limiter: &Arc<Limiter>, path: &str, body: Value) -> (u16, ::http::
 }
 
 #[tokio::test]
-async fn a_check_by_http_says_what_is_left() {
+async fn http_check_reports_remaining_quota() {
     let limiter = limiter();
     let check = json!({ "descriptor": { "tenant": "t", "user": "u" } });
     let (status, headers, body) = post(&limiter, "/api/v1/check", check.clone()).await;
@@ -108,7 +108,7 @@ async fn a_check_by_http_says_what_is_left() {
 }
 
 #[tokio::test]
-async fn older_clients_are_told_of_the_tightest_rule_if_they_ask() {
+async fn legacy_headers_report_the_tightest_rule() {
     let limiter = limiter();
     let check = json!({ "descriptor": { "tenant": "t", "user": "u" } });
     let (_, headers, _) = post(&limiter, "/api/v1/check", check.clone()).await;
@@ -116,7 +116,7 @@ async fn older_clients_are_told_of_the_tightest_rule_if_they_ask() {
     let path = "/api/v1/check?headers=X-RateLimit";
     for (status, remaining, reset) in [(200, 0, 3600), (429, 0, 3600)] {
         let (said, headers, _) = post(&limiter, path, check.clone()).await;
-        let told = crate::headers::TRIPLET.map(|name| headers[name].to_str().unwrap());
+        let told = crate::headers::LEGACY_HEADERS.map(|name| headers[name].to_str().unwrap());
         let expected = [2, remaining, reset].map(|number: u64| number.to_string());
         assert_eq!((said, told.map(str::to_owned)), (status, expected));
     }
@@ -139,8 +139,8 @@ async fn checks_of_a_batch_are_decided_one_by_one() {
 }
 
 #[tokio::test]
-async fn rules_change_while_requests_come_and_those_that_stay_count_on() {
-    let (limiter, rulebook) = limiter_and_rules();
+async fn rule_reload_keeps_the_counters_of_unchanged_rules() {
+    let (limiter, rule_store) = limiter_and_rules();
     let check = json!({ "descriptor": { "tenant": "t", "user": "u" } });
     let names = async || {
         let (status, _, body) = post(&limiter, "/api/v1/check", check.clone()).await;
@@ -155,39 +155,43 @@ async fn rules_change_while_requests_come_and_those_that_stay_count_on() {
         [r#""tenant" 2"#, r#""user" 1"#, r#""trial" 0"#]
     );
     let next = r#"[{"name": "tenant", "by": ["tenant"], "limit": 3, "unit": "Hour"}, {"name": "user", "by": ["user"], "limit": 2, "unit": "Hour"}]"#;
-    rulebook.adopt(rules(2, next));
+    rule_store.apply(rules(2, next));
     assert_eq!(names().await.1, [r#""tenant" 1"#, r#""user" 1"#]);
     // An older version is ignored.
-    rulebook.adopt(rules(1, "[]"));
+    rule_store.apply(rules(1, "[]"));
     assert_eq!(names().await.1, [r#""tenant" 0"#, r#""user" 0"#]);
     assert_eq!(names().await.0, 429);
 }
 
 #[test]
 fn the_members_agree_on_the_latest_rules_that_any_of_them_has() {
-    let (_, rulebook) = limiter_and_rules();
+    let (_, rule_store) = limiter_and_rules();
     let text = |set: &RuleSet| serde_json::to_string(set).unwrap();
     let command = |version| {
         let text = text(&rules(version, RULES));
         Some(Command::Rules { version, text })
     };
-    let agree = |set: RuleSet| rulebook.agree(Some((set.version, text(&set).as_bytes())), 1);
-    assert_eq!(rulebook.agree(None, 1), command(1));
+    let agree =
+        |set: RuleSet| rule_store.sync_with_group(Some((set.version, text(&set).as_bytes())), 1);
+    assert_eq!(rule_store.sync_with_group(None, 1), command(1));
     assert_eq!(agree(rules(1, RULES)), None);
     // Newer rules from the group take effect here too.
     assert_eq!(agree(rules(3, "[]")), None);
-    assert_eq!(rulebook.page().version, 3);
+    assert_eq!(rule_store.snapshot().version, 3);
     // The file's rules take effect only once the group stores them.
-    rulebook.give(rules(4, RULES));
-    assert_eq!(rulebook.agree(Some((3, b"")), 1), command(4));
-    assert_eq!(rulebook.page().version, 3);
+    rule_store.stage(rules(4, RULES));
+    assert_eq!(rule_store.sync_with_group(Some((3, b"")), 1), command(4));
+    assert_eq!(rule_store.snapshot().version, 3);
     // Rules that this build cannot parse.
     assert_eq!(
-        rulebook.agree(Some((5, br#"{"version": 5, "rules": [{}]}"#)), 1),
+        rule_store.sync_with_group(Some((5, br#"{"version": 5, "rules": [{}]}"#)), 1),
         None
     );
     assert_eq!(
-        (rulebook.page().version, rulebook.problem().is_some()),
+        (
+            rule_store.snapshot().version,
+            rule_store.problem().is_some()
+        ),
         (3, true)
     );
 }
@@ -204,7 +208,7 @@ fn descriptor(entries: &[(&str, &str)]) -> RateLimitDescriptor {
 }
 
 /// Calls `ShouldRateLimit` through the listener's routes.
-async fn ask(
+async fn should_rate_limit(
     limiter: &Arc<Limiter>,
     domain: &str,
     descriptors: Vec<RateLimitDescriptor>,
@@ -277,7 +281,7 @@ async fn envoy_gets_a_status_for_each_descriptor() {
         ]
     };
     for (remaining, code) in [(1, Code::Ok), (0, Code::Ok), (0, Code::OverLimit)] {
-        let answer = ask(&limiter, "shop", both()).await.unwrap();
+        let answer = should_rate_limit(&limiter, "shop", both()).await.unwrap();
         assert_eq!(answer.overall_code(), code);
         assert_eq!(answer.statuses.len(), 2);
         let (of_user, of_path) = (&answer.statuses[0], &answer.statuses[1]);
@@ -298,7 +302,7 @@ async fn envoy_gets_a_status_for_each_descriptor() {
 }
 
 #[tokio::test]
-async fn envoy_may_bring_a_limit_a_cost_and_hits_that_it_gives_back() {
+async fn envoy_override_hits_addend_and_negative_hits_work() {
     let limiter = limiter();
     let of = |hits, is_negative_hits| RateLimitDescriptor {
         limit: Some(RateLimitOverride {
@@ -317,7 +321,7 @@ async fn envoy_may_bring_a_limit_a_cost_and_hits_that_it_gives_back() {
         (0, false, Code::Ok, 4),
         (2, false, Code::Ok, 2),
     ] {
-        let answer = ask(&limiter, "shop", vec![of(hits, is_negative)])
+        let answer = should_rate_limit(&limiter, "shop", vec![of(hits, is_negative)])
             .await
             .unwrap();
         let told = (answer.overall_code(), answer.statuses[0].limit_remaining);
@@ -326,7 +330,7 @@ async fn envoy_may_bring_a_limit_a_cost_and_hits_that_it_gives_back() {
 }
 
 #[tokio::test]
-async fn envoy_is_told_what_is_wrong() {
+async fn invalid_envoy_requests_are_rejected() {
     let limiter = limiter();
     let one = || vec![descriptor(&[("tenant", "t")])];
     for (domain, descriptors, word) in [
@@ -334,13 +338,15 @@ async fn envoy_is_told_what_is_wrong() {
         ("shop", vec![], "descriptors"),
         ("shop", vec![descriptor(&[("a", "b"); 65])], "64"),
     ] {
-        let said = ask(&limiter, domain, descriptors).await.unwrap_err();
+        let said = should_rate_limit(&limiter, domain, descriptors)
+            .await
+            .unwrap_err();
         assert!(said.contains(word), "{said}");
     }
 }
 
 #[tokio::test]
-async fn redis_clients_bring_their_limits() {
+async fn cl_throttle_uses_the_limit_in_the_command() {
     let limiter = limiter();
     let mut session = Session::new(&limiter, None);
     let mut parser = Parser::new(Limits::default());
@@ -348,7 +354,7 @@ async fn redis_clients_bring_their_limits() {
     let input =
         b"CL.THROTTLE a 1 60 3600\r\ncl.throttle a 1 60 3600 1\r\nCL.THROTTLE a 1 60 3600\r\n\
         CL.THROTTLE a 1 60 3600 9\r\nCL.THROTTLE a x 60 3600\r\nCL.THROTTLE a\r\nPING\r\nPI";
-    let answered = session.answer(&mut parser, input, &mut output).await;
+    let answered = session.process(&mut parser, input, &mut output).await;
     assert_eq!(answered, input.len() - 2);
     let output = String::from_utf8(output).unwrap();
     let replies: Vec<_> = output.split("*5\r\n").collect();
@@ -363,7 +369,7 @@ async fn redis_clients_bring_their_limits() {
 }
 
 #[tokio::test]
-async fn redis_clients_say_the_password_first() {
+async fn redis_clients_must_authenticate() {
     let limiter = limiter();
     for way in [
         "auth secret",
@@ -386,7 +392,7 @@ async fn redis_clients_say_the_password_first() {
             let (mut parser, mut output) = (Parser::new(Limits::default()), Vec::new());
             let input = format!("{line}\r\n");
             session
-                .answer(&mut parser, input.as_bytes(), &mut output)
+                .process(&mut parser, input.as_bytes(), &mut output)
                 .await;
             let output = String::from_utf8(output).unwrap();
             assert!(output.starts_with(begins), "{way}, {line}: {output}");
@@ -401,9 +407,9 @@ fn monthly(version: u64, limit: u32) -> RuleSet {
 
 #[tokio::test]
 async fn editing_a_limit_keeps_the_usage() {
-    let (limiter, rulebook) = limiter_with(monthly(1, 10));
+    let (limiter, rule_store) = limiter_with(monthly(1, 10));
     for (version, limit, expected) in [(1, 10, 10), (2, 5, 0), (3, 20, 10), (4, 10, 0)] {
-        rulebook.adopt(monthly(version, limit));
+        rule_store.apply(monthly(version, limit));
         let checks = json!({ "checks": vec![json!({}); 30] });
         let (_, _, body) = post(&limiter, "/api/v1/check:batch", checks).await;
         let results = body["results"].as_array().unwrap().iter();
@@ -414,32 +420,35 @@ async fn editing_a_limit_keeps_the_usage() {
 
 #[test]
 fn a_member_that_starts_after_an_edit_gets_the_counter_keys_from_the_group() {
-    let key = |rulebook: &Rulebook| {
-        let ask = quorate_rate_limiter_core::Ask {
+    let key = |rule_store: &RuleStore| {
+        let ask = quorate_rate_limiter_core::Descriptor {
             domain: "",
             entries: &[],
             cost: 1,
-            act: quorate_rate_limiter_core::Act::Take,
-            own: None,
+            action: quorate_rate_limiter_core::Action::Consume,
+            limit_override: None,
         };
-        rulebook.page().rules.claims(&[ask]).claims[0].key
+        rule_store.snapshot().rules.claims(&[ask]).claims[0].key
     };
     let original = key(&limiter_with(monthly(1, 10)).1);
     let mut stored = (1, serde_json::to_string(&monthly(1, 10)).unwrap());
     for (next, limit) in [(2, 20), (3, 5)] {
         // Each member starts with the edited file, and knows no earlier limit.
         let [proposer, other] = [(); 2].map(|()| limiter_with(monthly(next, limit)).1);
-        let command = proposer.agree(Some((stored.0, stored.1.as_bytes())), 2);
+        let command = proposer.sync_with_group(Some((stored.0, stored.1.as_bytes())), 2);
         let Some(Command::RulesV2 { version, text }) = command else {
             unreachable!("{command:?}");
         };
         stored = (version, text);
-        for rulebook in [proposer, other] {
+        for rule_store in [proposer, other] {
             assert_eq!(
-                rulebook.agree(Some((version, stored.1.as_bytes())), 2),
+                rule_store.sync_with_group(Some((version, stored.1.as_bytes())), 2),
                 None
             );
-            assert_eq!((rulebook.page().version, key(&rulebook)), (next, original));
+            assert_eq!(
+                (rule_store.snapshot().version, key(&rule_store)),
+                (next, original)
+            );
         }
     }
 }
@@ -447,7 +456,11 @@ fn a_member_that_starts_after_an_edit_gets_the_counter_keys_from_the_group() {
 #[test]
 fn a_group_at_level_1_stores_only_rules_that_older_members_can_read() {
     let stored = serde_json::to_vec(&monthly(1, 10)).unwrap();
-    let propose = |set, level| limiter_with(set).1.agree(Some((1, &stored)), level);
+    let propose = |set, level| {
+        limiter_with(set)
+            .1
+            .sync_with_group(Some((1, &stored)), level)
+    };
     let text = serde_json::to_string(&monthly(2, 20)).unwrap();
     let plain = Command::Rules { version: 2, text };
     assert_eq!(propose(monthly(2, 20), 1), Some(plain));
@@ -469,7 +482,7 @@ async fn descriptors_that_share_a_counter_are_charged_once_and_both_get_its_stat
             descriptor(&[("tenant", "t")]),
             descriptor(&[("tenant", "t"), ("special", "s")]),
         ];
-        let answer = ask(&limiter, "shop", both).await.unwrap();
+        let answer = should_rate_limit(&limiter, "shop", both).await.unwrap();
         let statuses = answer.statuses.iter();
         let statuses: Vec<_> = statuses.map(|it| (it.code(), it.limit_remaining)).collect();
         assert_eq!(statuses, [(code, remaining); 2]);
@@ -489,10 +502,12 @@ async fn an_override_may_span_several_units() {
             ..descriptor(&[("tenant", "t")])
         }]
     };
-    let answer = ask(&limiter, "shop", with(10)).await.unwrap();
+    let answer = should_rate_limit(&limiter, "shop", with(10)).await.unwrap();
     let limit = answer.statuses[0].current_limit.as_ref().unwrap();
     let multiplier = limit.unit_multiplier.as_ref().map(|it| it.value);
     assert_eq!((limit.unit(), multiplier), (Unit::Second, Some(10)));
-    let error = ask(&limiter, "shop", with(0)).await.unwrap_err();
+    let error = should_rate_limit(&limiter, "shop", with(0))
+        .await
+        .unwrap_err();
     assert!(error.contains("unit_multiplier"), "{error}");
 }

@@ -11,12 +11,12 @@ use axum::response::Response;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use prost::Message;
-use quorate_node::http::admission::{Admission, Admitted, Held};
+use quorate_node::http::admission::{Admission, Admitted, ConnectionUsage};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
-use crate::http::PATIENCE;
+use crate::http::BODY_TIMEOUT;
 
 /// The length of gRPC's message prefix: a compression flag and a 4-byte length.
 const PREFIX: usize = 5;
@@ -59,16 +59,16 @@ impl Unary {
     /// Reads and decodes a request's message.
     pub async fn read<M: Message + Default>(
         &self,
-        held: &Held,
+        usage: &ConnectionUsage,
         body: Body,
     ) -> Result<M, ReadError> {
-        let read = timeout(PATIENCE, self.message(held, body)).await;
+        let read = timeout(BODY_TIMEOUT, self.message(usage, body)).await;
         read.map_err(|_| Status::deadline_exceeded("the message came too slowly"))?
     }
 
     async fn message<M: Message + Default>(
         &self,
-        held: &Held,
+        usage: &ConnectionUsage,
         mut body: Body,
     ) -> Result<M, ReadError> {
         let (mut bytes, mut admitted) = (Vec::new(), None);
@@ -83,7 +83,7 @@ impl Unary {
                     .map_err(|error| Status::internal(error.to_string()).into());
             }
             if admitted.is_none() {
-                admitted = Some(self.admit(held, length)?);
+                admitted = Some(self.admit(usage, length)?);
             }
         }
         Err(Status::internal("the request ends before its message").into())
@@ -99,11 +99,11 @@ impl Unary {
         }
     }
 
-    fn admit(&self, held: &Held, length: usize) -> Result<Admitted, Status> {
+    fn admit(&self, usage: &ConnectionUsage, length: usize) -> Result<Admitted, Status> {
         let told = HeaderMap::from_iter([(CONTENT_LENGTH, length.into())]);
         let admitted = self
             .admission
-            .admit(held, &told, length, "body", "max-request-bytes");
+            .admit(usage, &told, length, "body", "max-request-bytes");
         admitted.map_err(|refusal| Status::resource_exhausted(refusal.problem.detail))
     }
 }
@@ -143,7 +143,7 @@ mod tests {
     async fn read(unary: &Unary, bytes: &'static [u8]) -> Result<String, Code> {
         let pieces = stream::iter(bytes.chunks(1).map(Ok::<_, Infallible>));
         let body = Body::from_stream(pieces.chain(stream::pending()));
-        let read = unary.read(&Held::default(), body).await;
+        let read = unary.read(&ConnectionUsage::default(), body).await;
         read.map_err(|error| Status::from(error).code())
     }
 
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn half_a_message_counts_for_the_budget_until_it_is_given_up() {
+    async fn partial_message_holds_budget_until_it_times_out() {
         const WHOLE: &[u8] = b"\0\0\0\0\x03\x0a\x01a";
         let unary = unary();
         assert_eq!(
@@ -176,7 +176,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_bytes_make_it_panic(length in 0_u8..20, rest in prop::collection::vec(any::<u8>(), 0..20)) {
-            let (unary, held) = (unary(), Held::default());
+            let (unary, held) = (unary(), ConnectionUsage::default());
             let body = Body::from([&[0, 0, 0, 0, length], &rest[..]].concat());
             let read = unary.message::<crate::proto::RateLimitRequest>(&held, body);
             let read = futures::FutureExt::now_or_never(read).unwrap();

@@ -6,7 +6,7 @@ use crate::queue::{Time, ms};
 const KEYS: u64 = 1 << 16;
 /// The number of active keys, and how often the window advances.
 const KEYS_IN_USE: u64 = 5;
-const KEY_EVERY: Time = ms(100);
+const KEY_INTERVAL: Time = ms(100);
 
 /// The key of a value. A value equal to its key represents a tombstone.
 pub fn key_of(value: u64) -> u64 {
@@ -15,7 +15,7 @@ pub fn key_of(value: u64) -> u64 {
 
 /// Gives a value an active key. One value in four becomes a tombstone.
 pub fn with_key(value: u64, age: Time) -> u64 {
-    let key = (age / KEY_EVERY + value / 4 % KEYS_IN_USE) % KEYS;
+    let key = (age / KEY_INTERVAL + value / 4 % KEYS_IN_USE) % KEYS;
     match value % 4 {
         0 => key,
         _ => value - value % KEYS + key,

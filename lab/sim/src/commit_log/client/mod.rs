@@ -1,15 +1,15 @@
 //! Simulated Kafka clients. Like real ones, each sends one request at a time to the leader and epoch that it knows, and refreshes
 //! its metadata from any broker after an error or a timeout.
 
-mod hearing;
 mod keys;
 mod requests;
+mod responses;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_kafka::apis::MetadataAnswer;
+use quorate_kafka::apis::MetadataResponse;
 
 pub use keys::key_of;
 
@@ -22,25 +22,25 @@ use crate::queue::{Time, ms};
 const TOPIC: &str = "t";
 const GROUP: &str = "g";
 /// The `__consumer_offsets` partition of the group.
-pub const HOME: usize = 7;
+pub const OFFSETS_PARTITION: usize = 7;
 
 /// The kind of a client's request.
 #[derive(Clone, Copy, Debug)]
-enum Question {
-    Leaders,
+enum RequestKind {
+    Metadata,
     ProducerId,
     Produce,
     Fetch(i32),
     Coordinator,
     Commit(i64),
     /// An OffsetFetch, with the lowest offset that it may return.
-    Committed(i64),
+    OffsetFetch(i64),
 }
 
 /// A client's role and its state.
 #[derive(Debug)]
 enum Role {
-    Writer {
+    Producer {
         /// Whether it is an idempotent producer.
         is_idempotent: bool,
         producer: Option<i64>,
@@ -48,10 +48,10 @@ enum Role {
         /// The partition and values of the unacknowledged batch.
         batch: Option<(i32, Vec<u64>)>,
     },
-    Reader {
+    Consumer {
         positions: BTreeMap<i32, i64>,
         /// The highest high watermark seen per partition.
-        marks: BTreeMap<i32, i64>,
+        high_watermarks: BTreeMap<i32, i64>,
         /// The partitions that it has read to the end.
         ended: BTreeSet<i32>,
         /// The last offset read for each partition and key.
@@ -69,31 +69,31 @@ pub struct Client {
     role: Role,
     number: u64,
     /// The in-flight request: correlation id, broker and kind.
-    asked: Option<(u64, usize, Question)>,
+    in_flight: Option<(u64, usize, RequestKind)>,
     /// Leader and epoch of each partition.
     leaders: BTreeMap<i32, (i32, i32)>,
-    doubts: bool,
+    needs_metadata: bool,
     /// Whether its records have keys: see [`key_of`].
     has_keys: bool,
     /// The partitions that have acknowledged one of its batches.
     pub served: BTreeSet<i32>,
     /// Whether all producers had finished when the request was sent, so that the response covers all records.
-    asked_in_peace: bool,
+    sent_after_last_write: bool,
     is_done: bool,
 }
 
 impl Client {
     /// Creates the clients of a simulation.
     pub fn all(swarm: &Swarm) -> Vec<Self> {
-        let writers = (0..swarm.producers).map(|number| Role::Writer {
+        let writers = (0..swarm.producers).map(|number| Role::Producer {
             is_idempotent: number != 1,
             producer: None,
             sequences: BTreeMap::new(),
             batch: None,
         });
-        let readers = (0..swarm.readers).map(|_| Role::Reader {
+        let readers = (0..swarm.consumers).map(|_| Role::Consumer {
             positions: BTreeMap::new(),
-            marks: BTreeMap::new(),
+            high_watermarks: BTreeMap::new(),
             ended: BTreeSet::new(),
             latest: BTreeMap::new(),
         });
@@ -105,12 +105,12 @@ impl Client {
         let client = |role| Self {
             role,
             number: 0,
-            asked: None,
+            in_flight: None,
             leaders: BTreeMap::new(),
-            doubts: true,
+            needs_metadata: true,
             has_keys: swarm.compacts,
             served: BTreeSet::new(),
-            asked_in_peace: false,
+            sent_after_last_write: false,
             is_done: false,
         };
         roles.map(client).collect()
@@ -122,50 +122,50 @@ impl Client {
     }
 
     /// Rewinds a consumer to offset 0.
-    pub fn begin_again(&mut self) {
-        if let Role::Reader {
+    pub fn rewind(&mut self) {
+        if let Role::Consumer {
             positions, latest, ..
         } = &mut self.role
         {
             positions.clear();
             latest.clear();
             // The in-flight fetch is for the old position.
-            self.asked = None;
+            self.in_flight = None;
         }
     }
 
     /// Whether it will write nothing more.
     fn is_quiet(&self) -> bool {
-        !matches!(self.role, Role::Writer { .. }) || self.is_done
+        !matches!(self.role, Role::Producer { .. }) || self.is_done
     }
 
     /// The next request and its broker; `None` when the client is done.
-    fn next(&mut self, rng: &mut Rng, world: &Surroundings) -> Option<(usize, Question)> {
-        let anybody = rng.usize(..world.brokers);
+    fn next(&mut self, rng: &mut Rng, world: &ClientView) -> Option<(usize, RequestKind)> {
+        let any_broker = rng.usize(..world.brokers);
         let ends = world.phase >= Phase::Draining;
         if let Role::Member { coordinator, next } = &mut self.role {
             let Some(coordinator) = *coordinator else {
-                return Some((anybody, Question::Coordinator));
+                return Some((any_broker, RequestKind::Coordinator));
             };
-            let question = match ends || rng.u8(..3) == 0 {
-                true => Question::Committed(world.committed),
-                false => Question::Commit(*next),
+            let kind = match ends || rng.u8(..3) == 0 {
+                true => RequestKind::OffsetFetch(world.committed),
+                false => RequestKind::Commit(*next),
             };
             *next += 1;
-            return (!self.is_done).then_some((coordinator as usize, question));
+            return (!self.is_done).then_some((coordinator as usize, kind));
         }
-        if self.doubts {
-            return Some((anybody, Question::Leaders));
+        if self.needs_metadata {
+            return Some((any_broker, RequestKind::Metadata));
         }
         let partitions: Vec<i32> = self.leaders.keys().copied().collect();
         let any = partitions[rng.usize(..partitions.len())];
-        let (partition, question) = match &mut self.role {
-            Role::Writer {
+        let (partition, kind) = match &mut self.role {
+            Role::Producer {
                 is_idempotent: true,
                 producer: None,
                 ..
-            } => return Some((anybody, Question::ProducerId)),
-            Role::Writer { batch, .. } => {
+            } => return Some((any_broker, RequestKind::ProducerId)),
+            Role::Producer { batch, .. } => {
                 if batch.is_none() && ends {
                     self.is_done = true;
                     return None;
@@ -177,25 +177,25 @@ impl Client {
                         values.map(|value| if self.has_keys { keyed(value) } else { value });
                     (any, values.collect())
                 });
-                (*partition, Question::Produce)
+                (*partition, RequestKind::Produce)
             }
-            Role::Reader { ended, .. } => {
+            Role::Consumer { ended, .. } => {
                 let open = partitions.iter().find(|one| !ended.contains(*one));
                 let partition = if ends { *open? } else { any };
-                (partition, Question::Fetch(partition))
+                (partition, RequestKind::Fetch(partition))
             }
             Role::Member { .. } => return None,
         };
         let (leader, _) = self.leaders.get(&partition).copied().unwrap_or((-1, 0));
         Some(match usize::try_from(leader) {
-            Ok(leader) => (leader, question),
-            Err(_) => (anybody, Question::Leaders),
+            Ok(leader) => (leader, kind),
+            Err(_) => (any_broker, RequestKind::Metadata),
         })
     }
 
     /// Applies metadata, but never goes back to an older leader epoch (KIP-320).
-    fn learn(&mut self, answer: MetadataAnswer) {
-        let topics = answer.topics.into_iter();
+    fn update_metadata(&mut self, response: MetadataResponse) {
+        let topics = response.topics.into_iter();
         for partition in topics.flat_map(|topic| topic.partitions) {
             let known = self.leaders.entry(partition.index).or_insert((-1, -1));
             if partition.leader_epoch >= known.1 {
@@ -203,12 +203,12 @@ impl Client {
             }
         }
         let is_led = |known: &(i32, i32)| known.0 >= 0;
-        self.doubts = self.leaders.is_empty() || !self.leaders.values().any(is_led);
+        self.needs_metadata = self.leaders.is_empty() || !self.leaders.values().any(is_led);
     }
 }
 
 /// The simulation state that clients can see.
-struct Surroundings {
+struct ClientView {
     brokers: usize,
     phase: Phase,
     age: Time,
@@ -216,26 +216,26 @@ struct Surroundings {
 }
 
 impl World {
-    pub(super) fn client_acts(&mut self, client: usize) {
-        let surroundings = Surroundings {
-            brokers: self.places.len(),
+    pub(super) fn step_client(&mut self, client: usize) {
+        let view = ClientView {
+            brokers: self.nodes.len(),
             phase: self.phase,
             age: self.now(),
             committed: self.oracle.committed,
         };
         let is_quiet = self.clients.iter().all(Client::is_quiet);
         let state = &mut self.clients[client];
-        if state.asked.is_some() {
+        if state.in_flight.is_some() {
             return;
         }
-        state.asked_in_peace = is_quiet;
-        let Some((at, question)) = state.next(&mut self.rng, &surroundings) else {
+        state.sent_after_last_write = is_quiet;
+        let Some((at, kind)) = state.next(&mut self.rng, &view) else {
             return;
         };
         state.number += 1;
         let number = state.number;
-        state.asked = Some((number, at, question));
-        let frame = state.frame(question);
+        state.in_flight = Some((number, at, kind));
+        let frame = state.frame(kind);
         let request = Event::Request {
             client,
             number,
@@ -244,18 +244,18 @@ impl World {
         };
         let delay = self.rng.u64(100..1000);
         self.queue.after(delay, request);
-        self.queue.after(ms(400), Event::GiveUp { client, number });
+        self.queue.after(ms(400), Event::Timeout { client, number });
     }
 
     pub(super) fn request(&mut self, client: usize, number: u64, at: usize, frame: Bytes) {
-        let asked = self.clients[client].asked;
+        let asked = self.clients[client].in_flight;
         // A client that timed out has closed its connection.
         if asked.is_none_or(|(asked, _, _)| asked != number) {
             return;
         }
         let now = self.now();
-        let Some(process) = &mut self.places[at].process else {
-            let refused = Event::GiveUp { client, number };
+        let Some(process) = &mut self.nodes[at].process else {
+            let refused = Event::Timeout { client, number };
             return self.queue.after(ms(1), refused);
         };
         let broker = &mut process.broker;
@@ -263,19 +263,19 @@ impl World {
         let id = *known.or_insert_with(|| broker.connect());
         let taken = process.broker.request(id, frame, process.clock.at(now));
         taken.unwrap_or_else(|error| panic!("protocol: {error}"));
-        self.release(at);
+        self.drain_output(at);
     }
 
-    pub(super) fn client_gives_up(&mut self, client: usize, number: u64) {
+    pub(super) fn client_timeout(&mut self, client: usize, number: u64) {
         let state = &mut self.clients[client];
-        let Some((_, at, _)) = state.asked.take_if(|(asked, _, _)| *asked == number) else {
+        let Some((_, at, _)) = state.in_flight.take_if(|(asked, _, _)| *asked == number) else {
             return;
         };
-        state.doubts = true;
+        state.needs_metadata = true;
         match &mut state.role {
             Role::Member { coordinator, .. } => *coordinator = None,
             // The outcome is unknown, so a non-idempotent producer does not retry.
-            Role::Writer {
+            Role::Producer {
                 is_idempotent: false,
                 batch,
                 ..
@@ -283,16 +283,16 @@ impl World {
             _ => {}
         }
         self.counters.add("request timeouts");
-        if let Some(process) = &mut self.places[at].process
+        if let Some(process) = &mut self.nodes[at].process
             && let Some(id) = process.clients.remove(&client)
         {
             process.broker.disconnect(id);
         }
-        self.think(client);
+        self.schedule_client(client);
     }
 
-    fn think(&mut self, client: usize) {
-        let pause = self.rng.u64(..2 * self.swarm.think);
+    fn schedule_client(&mut self, client: usize) {
+        let pause = self.rng.u64(..2 * self.swarm.think_time);
         self.queue.after(pause, Event::Client { client });
     }
 }

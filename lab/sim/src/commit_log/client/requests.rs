@@ -2,32 +2,32 @@
 
 use bytes::Bytes;
 use quorate_kafka::apis::*;
-use quorate_kafka::{NewRecord, Request, Stamp, batch_of, call};
+use quorate_kafka::{NewRecord, ProducerStamp, Request, build_batch, encode_request};
 
 use super::keys::key_of;
-use super::{Client, GROUP, Question, Role, TOPIC};
+use super::{Client, GROUP, RequestKind, Role, TOPIC};
 
 impl Client {
-    pub(super) fn frame(&self, question: Question) -> Bytes {
-        match question {
-            Question::Leaders => self.call(
+    pub(super) fn frame(&self, kind: RequestKind) -> Bytes {
+        match kind {
+            RequestKind::Metadata => self.call(
                 9,
                 &MetadataRequest {
                     topics: Some(vec![MetadataRequestTopic::named(TOPIC)]),
                     ..MetadataRequest::default()
                 },
             ),
-            Question::ProducerId => self.call(4, &InitProducerIdRequest::default()),
-            Question::Produce => self.call(9, &self.produce()),
-            Question::Fetch(partition) => self.call(12, &self.fetch(partition)),
-            Question::Coordinator => self.call(
+            RequestKind::ProducerId => self.call(4, &InitProducerIdRequest::default()),
+            RequestKind::Produce => self.call(9, &self.produce()),
+            RequestKind::Fetch(partition) => self.call(12, &self.fetch(partition)),
+            RequestKind::Coordinator => self.call(
                 3,
                 &FindCoordinatorRequest {
                     key: GROUP.into(),
                     ..FindCoordinatorRequest::default()
                 },
             ),
-            Question::Commit(offset) => {
+            RequestKind::Commit(offset) => {
                 let partition = CommitPartition {
                     offset,
                     ..CommitPartition::default()
@@ -45,8 +45,8 @@ impl Client {
                     },
                 )
             }
-            Question::Committed(_) => {
-                let topic = OffsetTopic {
+            RequestKind::OffsetFetch(_) => {
+                let topic = TopicPartitions {
                     name: TOPIC.into(),
                     partitions: vec![0],
                 };
@@ -63,12 +63,12 @@ impl Client {
     }
 
     fn call<R: Request>(&self, version: i16, request: &R) -> Bytes {
-        let frame = call(self.number as i32, version, "me", request);
+        let frame = encode_request(self.number as i32, version, "me", request);
         Bytes::from(frame.concat()).slice(4..)
     }
 
     fn produce(&self) -> ProduceRequest {
-        let Role::Writer {
+        let Role::Producer {
             producer,
             sequences,
             batch: Some((partition, values)),
@@ -78,7 +78,7 @@ impl Client {
             return ProduceRequest::default();
         };
         let sequence = sequences.get(partition).copied().unwrap_or(0);
-        let stamp = producer.map_or(Stamp::NONE, |producer| Stamp {
+        let stamp = producer.map_or(ProducerStamp::NONE, |producer| ProducerStamp {
             producer,
             epoch: 0,
             sequence,
@@ -90,7 +90,7 @@ impl Client {
             value: Some(value.as_bytes()).filter(|_| !self.has_keys || key != value),
             ..NewRecord::default()
         });
-        let records = batch_of(&records.collect::<Vec<_>>(), stamp);
+        let records = build_batch(&records.collect::<Vec<_>>(), stamp);
         let partition = ProducePartition {
             index: *partition,
             records: Some(records.into()),
@@ -107,7 +107,7 @@ impl Client {
     }
 
     fn fetch(&self, index: i32) -> FetchRequest {
-        let Role::Reader { positions, .. } = &self.role else {
+        let Role::Consumer { positions, .. } = &self.role else {
             return FetchRequest::default();
         };
         let partition = FetchPartition {

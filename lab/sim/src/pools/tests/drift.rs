@@ -6,10 +6,10 @@ use quorate_plan::Object;
 use serde_json::{Value, json};
 
 use super::super::world::World;
-use super::{difference, of_every_kind, stride};
+use super::{difference, for_every_kind, stride};
 
 /// Fields that are immutable or identify the object's owner.
-const FIXED: [&str; 5] = [
+const IMMUTABLE: [&str; 5] = [
     "/apiVersion",
     "/kind",
     "/metadata/name",
@@ -18,7 +18,7 @@ const FIXED: [&str; 5] = [
 ];
 
 /// The mutable fields of a StatefulSet.
-const OF_A_SET: [&str; 6] = [
+const MUTABLE_SET_FIELDS: [&str; 6] = [
     "/metadata/labels",
     "/metadata/annotations",
     "/spec/replicas",
@@ -38,7 +38,7 @@ fn leaves(value: &Value, at: &str) -> Vec<String> {
         Value::Array(items) => items
             .iter()
             .enumerate()
-            .flat_map(|(place, value)| leaves(value, &format!("{at}/{place}")))
+            .flat_map(|(index, value)| leaves(value, &format!("{at}/{index}")))
             .collect(),
         Value::Null => Vec::new(),
         _ => vec![at.to_owned()],
@@ -66,55 +66,52 @@ fn edited(object: &Value, at: &str) -> Value {
 impl World {
     fn edit_set(&mut self, name: &str, edited: Value) {
         let set: StatefulSet = serde_json::from_value(edited).unwrap();
-        let living = self.api.sets.get_mut(name).unwrap();
-        let generation = living.metadata.generation.unwrap();
-        let changed = living.spec != set.spec;
-        let version = format!(
-            "{}-edited",
-            living.metadata.resource_version.clone().unwrap()
-        );
-        *living = set;
-        living.metadata.generation = Some(generation + i64::from(changed));
-        living.metadata.resource_version = Some(version);
+        let live = self.api.sets.get_mut(name).unwrap();
+        let generation = live.metadata.generation.unwrap();
+        let changed = live.spec != set.spec;
+        let version = format!("{}-edited", live.metadata.resource_version.clone().unwrap());
+        *live = set;
+        live.metadata.generation = Some(generation + i64::from(changed));
+        live.metadata.resource_version = Some(version);
     }
 
     /// Reconciles three times while nothing else runs.
-    fn look(&mut self) {
+    fn reconcile_thrice(&mut self) {
         for _ in 0..3 {
-            self.operate();
+            self.reconcile_once();
         }
-        assert_eq!(self.broken, None);
+        assert_eq!(self.violation, None);
     }
 }
 
 #[test]
-fn each_field_that_another_hand_changes_is_put_back() {
-    of_every_kind(|kind| {
-        let mut world = World::made(kind);
+fn drift_in_any_field_is_reverted() {
+    for_every_kind(|kind| {
+        let mut world = World::created(kind);
         world.settle().unwrap();
         let (before, name) = (world.view(), &kind.names().kind);
         let mut count = 0;
-        for ((sort, object), living) in &world.api.objects {
-            let json = json!(living);
+        for ((sort, object), live) in &world.api.objects {
+            let json = json!(live);
             let mut deleted = world.clone();
             deleted.api.objects.remove(&(*sort, object.clone()));
-            deleted.look();
+            deleted.reconcile_thrice();
             assert_eq!(difference(&before, &deleted.view()), "", "{sort} {object}");
             for at in leaves(&json, "") {
                 // These Services are headless.
-                if FIXED.iter().any(|fixed| at.starts_with(fixed)) || at == "/spec/clusterIP" {
+                if IMMUTABLE.iter().any(|fixed| at.starts_with(fixed)) || at == "/spec/clusterIP" {
                     continue;
                 }
-                let mut hurt = world.clone();
+                let mut drifting = world.clone();
                 let edited = Object::of(edited(&json, &at)).unwrap();
-                hurt.api.objects.insert((sort, object.clone()), edited);
-                let drifted = difference(&before, &hurt.view());
+                drifting.api.objects.insert((sort, object.clone()), edited);
+                let drifted = difference(&before, &drifting.view());
                 assert!(
                     !drifted.is_empty(),
                     "{sort} {object}, {at}: nothing changed"
                 );
-                hurt.look();
-                let left = difference(&before, &hurt.view());
+                drifting.reconcile_thrice();
+                let left = difference(&before, &drifting.view());
                 assert_eq!(left, "", "{name}, {sort} {object}, {at}");
                 count += 1;
             }
@@ -124,9 +121,9 @@ fn each_field_that_another_hand_changes_is_put_back() {
 }
 
 #[test]
-fn each_field_of_a_set_that_another_hand_changes_is_put_back() {
-    of_every_kind(|kind| {
-        let mut world = World::made(kind);
+fn drift_in_any_stateful_set_field_is_reverted() {
+    for_every_kind(|kind| {
+        let mut world = World::created(kind);
         world.settle().unwrap();
         let before = world.view();
         for (name, set) in &world.api.sets {
@@ -139,18 +136,20 @@ fn each_field_of_a_set_that_another_hand_changes_is_put_back() {
                 label.is_some_and(|label| labels.contains_key(&label.replace("~1", "/")))
             };
             let mut fields = leaves(&json, "");
-            fields.retain(|at| OF_A_SET.iter().any(|own| at.starts_with(own)) && !selects(at));
+            fields.retain(|at| {
+                MUTABLE_SET_FIELDS.iter().any(|own| at.starts_with(own)) && !selects(at)
+            });
             // The model supports only one update strategy.
             fields.retain(|at| at != "/spec/updateStrategy/type");
             assert!(fields.len() > 30, "{name}: only {fields:?}");
             for at in fields.iter().skip(name.len() % stride()).step_by(stride()) {
-                let mut hurt = world.clone();
-                hurt.edit_set(name, edited(&json, at));
-                hurt.judge.is_blind = true;
-                hurt.last_write = hurt.now;
-                let settled = hurt.settle();
+                let mut drifting = world.clone();
+                drifting.edit_set(name, edited(&json, at));
+                drifting.checker.is_disabled = true;
+                drifting.last_write = drifting.now;
+                let settled = drifting.settle();
                 settled.unwrap_or_else(|broken| panic!("{name}, {at}: {broken}"));
-                let left = difference(&before, &hurt.view());
+                let left = difference(&before, &drifting.view());
                 assert!(left.is_empty(), "{name}, {at}: {left}");
             }
         }

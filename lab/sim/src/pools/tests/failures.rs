@@ -3,9 +3,9 @@
 
 use quorate_plan::AnyKind;
 
-use super::super::host::{Hit, Side};
+use super::super::host::{Side, WriteFault};
 use super::super::world::World;
-use super::{difference, of_every_kind, stride};
+use super::{difference, for_every_kind, stride};
 use crate::operator::nodes::timestamp;
 use crate::rollout::Policy;
 
@@ -17,9 +17,9 @@ enum Operation {
     Scale(usize, i32),
     Upgrade,
     /// An upgrade with an analysis step.
-    UpgradeBySteps,
+    CanaryUpgrade,
     /// An upgrade to a version that returns errors, which is rolled back.
-    Slip,
+    BadUpgrade,
     Delete,
 }
 
@@ -36,8 +36,8 @@ fn script(kind: &dyn AnyKind) -> Vec<Operation> {
         &scaled[..],
         &[
             Operation::Upgrade,
-            Operation::UpgradeBySteps,
-            Operation::Slip,
+            Operation::CanaryUpgrade,
+            Operation::BadUpgrade,
             Operation::Delete,
         ],
     ]
@@ -50,11 +50,11 @@ impl Operation {
             Operation::Create => return,
             Operation::Scale(pool, members) => world.user.members[pool] = members,
             Operation::Upgrade => world.user.release(),
-            Operation::UpgradeBySteps => {
+            Operation::CanaryUpgrade => {
                 world.user.policy = Policy::Analysed;
                 world.user.release();
             }
-            Operation::Slip => world.user.slip(),
+            Operation::BadUpgrade => world.user.release_bad(),
             Operation::Delete => return world.api.delete_resource(timestamp(world.now)),
         }
         world.api.edit_spec(world.user.spec());
@@ -63,9 +63,9 @@ impl Operation {
 
 #[test]
 fn each_write_of_each_operation_may_fail() {
-    of_every_kind(|kind| {
+    for_every_kind(|kind| {
         let name = &kind.names().kind;
-        let mut world = World::made(kind);
+        let mut world = World::created(kind);
         for operation in script(kind) {
             operation.begin(&mut world);
             let mut undisturbed = world.clone();
@@ -83,18 +83,21 @@ fn each_write_of_each_operation_may_fail() {
                     // Continue until no such write exists: retries can add writes.
                     loop {
                         write += stride() as u32;
-                        let hit = Hit { write, side, kills };
-                        let mut hurt = world.clone();
-                        hurt.hit = Some(hit);
-                        let settled = hurt.settle();
+                        let fault = WriteFault { write, side, kills };
+                        let mut faulty = world.clone();
+                        faulty.write_fault = Some(fault);
+                        let settled = faulty.settle();
                         settled.unwrap_or_else(|broken| {
-                            panic!("{name}, {operation:?}, {hit:?}: {broken}")
+                            panic!("{name}, {operation:?}, {fault:?}: {broken}")
                         });
-                        if hurt.hit.is_some() {
+                        if faulty.write_fault.is_some() {
                             break;
                         }
-                        let found = difference(&expected, &hurt.view());
-                        assert!(found.is_empty(), "{name}, {operation:?}, {hit:?}: {found}");
+                        let found = difference(&expected, &faulty.view());
+                        assert!(
+                            found.is_empty(),
+                            "{name}, {operation:?}, {fault:?}: {found}"
+                        );
                     }
                     let reached = write - world.writes;
                     assert!(

@@ -11,7 +11,7 @@ use quorate_plan::AnyKind;
 use quorate_plan::testing::all;
 use serde_json::{Map, Value, json};
 
-use super::runs::PATIENCE;
+use super::runs::CONVERGENCE_TIMEOUT;
 use super::user::User;
 use super::world::World;
 use super::*;
@@ -41,7 +41,7 @@ fn some_seeds_hold_and_a_seed_determines_everything() {
 fn planted_bugs_are_found() {
     for bug in <Pools as crate::Simulation>::bugs() {
         let run = |seed| bug.with(|| run_seed::<Pools>(seed, false)).map(drop);
-        assert!(crate::each(0..300, 2, &run).0.is_some(), "{bug:?}");
+        assert!(crate::for_each_seed(0..300, 2, &run).0.is_some(), "{bug:?}");
     }
 }
 
@@ -51,7 +51,7 @@ fn stride() -> usize {
     if soaks { 1 } else { 4 }
 }
 
-fn of_every_kind(run: fn(&'static dyn AnyKind)) {
+fn for_every_kind(run: fn(&'static dyn AnyKind)) {
     std::thread::scope(|scope| {
         for kind in all() {
             scope.spawn(move || run(kind));
@@ -61,22 +61,26 @@ fn of_every_kind(run: fn(&'static dyn AnyKind)) {
 
 impl World {
     /// A newly created resource, with the second smallest size in each scalable pool.
-    fn made(kind: &'static dyn AnyKind) -> Self {
+    fn created(kind: &'static dyn AnyKind) -> Self {
         let example = kind.example();
         let members = example.pools.iter().map(|pool| pool.members);
         let members = members.map(|sizes| sizes[1.min(sizes.len() - 1)]).collect();
-        World::of(kind, User::asks_for(example, members), Rng::with_seed(1))
+        World::without_faults(
+            kind,
+            User::with_members(example, members),
+            Rng::with_seed(1),
+        )
     }
 
     /// Runs until the world matches the spec and the operator is idle.
     fn settle(&mut self) -> Result<(), String> {
-        let (begun, end) = (self.now, self.now + PATIENCE);
+        let (begun, end) = (self.now, self.now + CONVERGENCE_TIMEOUT);
         loop {
             self.tick();
-            if let Some(broken) = self.broken.take() {
-                return Err(broken);
+            if let Some(violation) = self.violation.take() {
+                return Err(violation);
             }
-            match self.missing() {
+            match self.unmet() {
                 None if self.last_write.max(begun) + QUIET < self.now => return Ok(()),
                 Some(missing) if self.now > end => return Err(missing),
                 None if self.now > end => return Err("the operator never stops writing".into()),
@@ -90,13 +94,13 @@ impl World {
         let api = &self.api;
         let conditions = api.resource["status"]["conditions"].as_array();
         let conditions = conditions.into_iter().flatten().map(|condition| {
-            let said = json!([condition["status"], condition["reason"]]);
-            (condition["type"].as_str().unwrap().to_owned(), said)
+            let value = json!([condition["status"], condition["reason"]]);
+            (condition["type"].as_str().unwrap().to_owned(), value)
         });
         let sets = api.sets.iter().map(|(name, set)| {
             let (labels, annotations) = (&set.metadata.labels, &set.metadata.annotations);
-            let said = json!({ "spec": set.spec, "labels": labels, "annotations": annotations });
-            (name.clone(), said)
+            let value = json!({ "spec": set.spec, "labels": labels, "annotations": annotations });
+            (name.clone(), value)
         });
         let objects = api.objects.iter();
         let objects =
@@ -107,15 +111,15 @@ impl World {
             .map(|(name, pod)| (name.clone(), json!(pod.spec)));
         let claims = api.claims.iter().map(|(name, claim)| {
             let marks = claim.metadata.annotations.iter().flatten();
-            let marks: Vec<_> = marks.map(|(mark, _)| mark).collect();
+            let marks: Vec<_> = marks.map(|(key, _)| key).collect();
             (
                 name.clone(),
                 json!([claim.metadata.owner_references, marks]),
             )
         });
-        let in_force = self.members.all.group.configuration();
-        let voters = in_force.map(|in_force| {
-            let mut voters: Vec<_> = in_force.voters().map(|seat| &seat.name).collect();
+        let configuration = self.members.all.group.configuration();
+        let voters = configuration.map(|configuration| {
+            let mut voters: Vec<_> = configuration.voters().map(|seat| &seat.name).collect();
             voters.sort_unstable();
             json!(voters)
         });
@@ -129,12 +133,12 @@ impl World {
 
 /// The JSON pointers at which two views differ, with both values.
 fn difference(expected: &Value, found: &Value) -> String {
-    let mut places = Vec::new();
-    differ(expected, found, "", &mut places);
-    places.join("\n")
+    let mut diffs = Vec::new();
+    differ(expected, found, "", &mut diffs);
+    diffs.join("\n")
 }
 
-fn differ(expected: &Value, found: &Value, at: &str, places: &mut Vec<String>) {
+fn differ(expected: &Value, found: &Value, at: &str, diffs: &mut Vec<String>) {
     match (expected, found) {
         (Value::Object(expected), Value::Object(found)) => {
             let mut keys: Vec<_> = expected.keys().chain(found.keys()).collect();
@@ -144,15 +148,15 @@ fn differ(expected: &Value, found: &Value, at: &str, places: &mut Vec<String>) {
                 let (expected, found) = (expected.get(key), found.get(key));
                 let null = Value::Null;
                 let (expected, found) = (expected.unwrap_or(&null), found.unwrap_or(&null));
-                differ(expected, found, &format!("{at}/{key}"), places);
+                differ(expected, found, &format!("{at}/{key}"), diffs);
             }
         }
         (Value::Array(expected), Value::Array(found)) if expected.len() == found.len() => {
-            for (place, (expected, found)) in expected.iter().zip(found).enumerate() {
-                differ(expected, found, &format!("{at}/{place}"), places);
+            for (index, (expected, found)) in expected.iter().zip(found).enumerate() {
+                differ(expected, found, &format!("{at}/{index}"), diffs);
             }
         }
         (expected, found) if expected == found => {}
-        (expected, found) => places.push(format!("{at}: {found}, and not {expected}")),
+        (expected, found) => diffs.push(format!("{at}: {found}, and not {expected}")),
     }
 }

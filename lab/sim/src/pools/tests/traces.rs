@@ -4,10 +4,10 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_model::testing::{Replay, TRACES, Trace, View, plain};
 
 use super::super::world::World;
-use super::of_every_kind;
+use super::for_every_kind;
 
 /// The set in a trace's initial state.
-fn begun(set: &StatefulSet) -> StatefulSet {
+fn initial_set(set: &StatefulSet) -> StatefulSet {
     let mut set = set.clone();
     set.status = None;
     let spec = set.spec.as_mut().unwrap();
@@ -19,31 +19,34 @@ fn begun(set: &StatefulSet) -> StatefulSet {
 }
 
 /// The replay's view, without claims for a kind that has no volumes.
-fn compared(replay: &Replay, keeps: bool) -> View {
+fn comparable_view(replay: &Replay, has_claims: bool) -> View {
     let mut view = replay.view();
-    if !keeps {
+    if !has_claims {
         view.claims.clear();
     }
     view
 }
 
 #[test]
-fn the_sets_of_every_kind_go_through_every_trace() {
-    of_every_kind(|kind| {
+fn every_kinds_stateful_sets_match_the_traces() {
+    for_every_kind(|kind| {
         let traces: Vec<Trace> = serde_saphyr::from_str(TRACES).unwrap();
-        let mut world = World::made(kind);
-        world.operate();
+        let mut world = World::created(kind);
+        world.reconcile_once();
         assert_eq!(world.api.sets.len(), kind.sets(super::NAME).len());
         for (name, set) in &world.api.sets {
             let claims = set.spec.as_ref().unwrap().volume_claim_templates.as_ref();
-            let keeps = claims.is_some_and(|claims| !claims.is_empty());
+            let has_claims = claims.is_some_and(|claims| !claims.is_empty());
             for trace in &traces {
-                let mut own = Replay::of(begun(set));
+                let mut own = Replay::of(initial_set(set));
                 let mut other = Replay::of(plain("plain", "default"));
                 for step in &trace.steps {
                     own.take(step);
                     other.take(step);
-                    let (own, other) = (compared(&own, keeps), compared(&other, keeps));
+                    let (own, other) = (
+                        comparable_view(&own, has_claims),
+                        comparable_view(&other, has_claims),
+                    );
                     assert_eq!(own, other, "{name}, {}: {step:?}", trace.name);
                 }
             }

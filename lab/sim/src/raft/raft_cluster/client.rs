@@ -4,13 +4,15 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_group_core::{Input, Outcome, Refused, Reply, Request, Write, read_state};
 use quorate_raft::{Index, Role, Ticket};
-use quorate_raft_cluster_core::{Answer, Command, Condition, Expect, Operation, Verdict, View};
+use quorate_raft_cluster_core::{
+    Command, CommandResponse, Condition, Expect, Operation, Verdict, View,
+};
 
 use crate::queue::{Time, ms};
 use crate::raft::GROUP;
 use crate::raft::counters::Reached;
 use crate::raft::process::{CLOCK_SPEEDS, ELECTION_MS};
-use crate::raft::world::{Asked, Asker, Event, Phase, World};
+use crate::raft::world::{Event, PendingRequest, Phase, Requester, World};
 
 /// A client.
 #[derive(Debug)]
@@ -81,7 +83,7 @@ fn key(rng: &mut Rng) -> Bytes {
 }
 
 impl World {
-    pub(in crate::raft) fn client_acts(&mut self, number: usize) {
+    pub(in crate::raft) fn client_step(&mut self, number: usize) {
         if self.clients[number].ticket.is_some() {
             return;
         }
@@ -96,9 +98,9 @@ impl World {
     }
 
     fn choose(&mut self, number: usize) -> Op {
-        let mark = self.mark();
+        let unique_id = self.next_id();
         let short = self.swarm.short_sessions;
-        let floor = self.order.floor();
+        let floor = self.model.floor();
         let even = self.swarm.even_values;
         let (client, rng) = (&mut self.clients[number], &mut self.rng);
         let Some(session) = client.session else {
@@ -108,7 +110,7 @@ impl World {
                     lifetime_ms: if short {
                         rng.u64(20..400)
                     } else {
-                        60_000 + mark
+                        60_000 + unique_id
                     },
                 };
             }
@@ -124,7 +126,7 @@ impl World {
             },
             8 => Op::Stale { key: key(rng) },
             9..=10 => Op::Write {
-                command: command(client, mark, even, rng),
+                command: command(client, unique_id, even, rng),
                 session: None,
                 maybe: false,
             },
@@ -132,7 +134,7 @@ impl World {
                 session: session.id,
             },
             _ => {
-                let command = command(client, mark, even, rng);
+                let command = command(client, unique_id, even, rng);
                 client.session = Some(Session {
                     next: session.next + 1,
                     ..session
@@ -171,9 +173,9 @@ impl World {
             },
             Op::Close { session } => Request::CloseSession { session: *session },
         };
-        let ticket = self.ask(
+        let ticket = self.send_request(
             slot,
-            Asker::Client {
+            Requester::Client {
                 client: number,
                 op,
                 since: now,
@@ -181,10 +183,10 @@ impl World {
             request,
         );
         self.clients[number].ticket = Some(ticket);
-        let patience = ms(self.rng.u64(50..900));
+        let timeout = ms(self.rng.u64(50..900));
         self.queue.after(
-            patience,
-            Event::GiveUp {
+            timeout,
+            Event::ClientTimeout {
                 client: number,
                 ticket,
             },
@@ -205,17 +207,29 @@ impl World {
     }
 
     /// Sends a request to a member.
-    pub(in crate::raft) fn ask(&mut self, slot: usize, asker: Asker, request: Request) -> Ticket {
+    pub(in crate::raft) fn send_request(
+        &mut self,
+        slot: usize,
+        asker: Requester,
+        request: Request,
+    ) -> Ticket {
         let now = self.now();
-        let ticket = self.mark();
-        let place = &self.slots[slot];
+        let ticket = self.next_id();
+        let node = &self.slots[slot];
         self.trace.event(now, &[6, slot as u64, ticket], || {
-            format!("{} receives {request:?}", place.name)
+            format!("{} receives {request:?}", node.name)
         });
-        let life = place.life;
-        self.tickets.insert(ticket, Asked { asker, slot, life });
-        self.attempts.ask(ticket, &request);
-        self.give(
+        let incarnation = node.incarnation;
+        self.tickets.insert(
+            ticket,
+            PendingRequest {
+                requester: asker,
+                slot,
+                incarnation,
+            },
+        );
+        self.attempts.record_request(ticket, &request);
+        self.push_input(
             slot,
             Input::Request {
                 ticket,
@@ -227,7 +241,7 @@ impl World {
     }
 
     /// Times out a request, whose outcome is then unknown.
-    pub(in crate::raft) fn client_gives_up(&mut self, number: usize, ticket: Ticket) {
+    pub(in crate::raft) fn on_client_timeout(&mut self, number: usize, ticket: Ticket) {
         if self.clients[number].ticket == Some(ticket) {
             self.clients[number].ticket = None;
             self.unknown(number);
@@ -245,21 +259,21 @@ impl World {
             Some(Op::Write { session: None, .. }) => return self.finish(number),
             _ => {}
         }
-        self.again(number);
+        self.retry_later(number);
     }
 
-    fn again(&mut self, number: usize) {
+    fn retry_later(&mut self, number: usize) {
         let delay = ms(self.rng.u64(1..30));
         self.queue.after(delay, Event::Client { client: number });
     }
 
     fn finish(&mut self, number: usize) {
         self.clients[number].op = None;
-        let delay = self.rng.u64(..2 * self.swarm.think);
+        let delay = self.rng.u64(..2 * self.swarm.think_time);
         self.queue.after(delay, Event::Client { client: number });
     }
 
-    pub(in crate::raft) fn client_hears(
+    pub(in crate::raft) fn on_client_reply(
         &mut self,
         number: usize,
         ticket: Ticket,
@@ -285,7 +299,7 @@ impl World {
                 if let Some(sent) = sent {
                     self.counters.hit(Reached::StaleRead);
                     let asked = self.slots[slot].time_of_past(sent);
-                    let floor = self.order.floor_at(asked);
+                    let floor = self.model.floor_at(asked);
                     self.read(number, slot, key, floor, false);
                 } else {
                     self.finish(number);
@@ -316,7 +330,7 @@ impl World {
                     outcome: Outcome::SessionsFull,
                     ..
                 },
-            ) => self.again(number),
+            ) => self.retry_later(number),
             (
                 Op::Close { .. },
                 Reply::Outcome {
@@ -348,12 +362,12 @@ impl World {
     ) {
         let now = self.now();
         match outcome {
-            Outcome::Answer(answer) => {
+            Outcome::Response(answer) => {
                 self.note_written(slot);
-                if self.order.answered(now, command, index, &answer) {
+                if self.model.answered(now, command, index, &answer) {
                     self.counters.hit(Reached::RetryAnswered);
                 }
-                let Ok((revision, verdict)) = Answer::from_bytes(&answer) else {
+                let Ok((revision, verdict)) = CommandResponse::from_bytes(&answer) else {
                     panic!("the answer cannot be read")
                 };
                 if matches!(verdict, Verdict::Failed(_)) {
@@ -379,7 +393,7 @@ impl World {
                 self.session_gone(number);
                 self.counters.hit(Reached::SessionExpired);
                 if let Op::Write { maybe: false, .. } = op {
-                    self.order.refuse(command.clone());
+                    self.model.refuse(command.clone());
                 }
                 self.clients[number].session = None;
                 self.finish(number);
@@ -435,7 +449,7 @@ impl World {
         } = op
             && (session.is_none() || self.rng.u8(..3) == 0)
         {
-            self.order.refuse(command.clone());
+            self.model.refuse(command.clone());
             if let (Some(session), Some((_, number_used))) =
                 (&mut self.clients[number].session, session)
             {
@@ -444,7 +458,7 @@ impl World {
             }
             return self.finish(number);
         }
-        self.again(number);
+        self.retry_later(number);
     }
 
     fn read(&mut self, number: usize, slot: usize, key: &Bytes, floor: Index, linearizable: bool) {
@@ -463,9 +477,9 @@ impl World {
         };
         let Ok((revision, record)) = found else {
             assert!(self.slots[slot].damaged, "a read failed: {found:?}");
-            return self.again(number);
+            return self.retry_later(number);
         };
-        self.order.read(
+        self.model.read(
             floor,
             key,
             revision,
@@ -475,7 +489,7 @@ impl World {
         client.revision = client.revision.max(revision);
         if linearizable {
             client.reads_done += 1;
-            self.order.show_revision(now, revision);
+            self.model.observe_revision(now, revision);
             let leads = self.leads(slot);
             self.counters.hit(if leads {
                 Reached::ReadByLeader
@@ -488,9 +502,9 @@ impl World {
 }
 
 /// Builds a unique command. With `even`, values are padded to about the same length.
-fn command(client: &Client, mark: u64, even: bool, rng: &mut Rng) -> Bytes {
+fn command(client: &Client, unique_id: u64, even: bool, rng: &mut Rng) -> Bytes {
     let rest = "x".repeat(if even { 20 } else { rng.usize(..40) });
-    let value = Bytes::from(format!("{}-{mark}-{rest}", client.number));
+    let value = Bytes::from(format!("{}-{unique_id}-{rest}", client.number));
     let put = key(rng);
     let mut command = Command::single(
         Vec::new(),

@@ -16,23 +16,23 @@ pub struct Applied {
     /// The command.
     pub command: Bytes,
     /// The response.
-    pub answer: Bytes,
+    pub response: Bytes,
 }
 
 /// A [`KeyValue`] that records its commands. Clones share the record.
 #[derive(Clone, Debug, Default)]
-pub struct NotedMachine {
-    notes: Arc<Mutex<Vec<Applied>>>,
+pub struct RecordingMachine {
+    recorded: Arc<Mutex<Vec<Applied>>>,
 }
 
-impl NotedMachine {
+impl RecordingMachine {
     /// Returns the commands applied since the last call.
     pub fn take(&self) -> Vec<Applied> {
-        std::mem::take(&mut self.notes.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.recorded.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-impl StateMachine for NotedMachine {
+impl StateMachine for RecordingMachine {
     fn apply(
         &self,
         txn: &mut Txn<'_, '_>,
@@ -43,9 +43,9 @@ impl StateMachine for NotedMachine {
         let applied = Applied {
             index,
             command,
-            answer: answer.clone(),
+            response: answer.clone(),
         };
-        self.notes
+        self.recorded
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .push(applied);

@@ -2,7 +2,7 @@
 
 mod client;
 mod machine;
-mod order;
+mod model;
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use bytes::Bytes;
 use quorate_raft_cluster_core::{PageQuery, View};
 
 pub(super) use client::{Client, Op};
-pub(super) use machine::NotedMachine;
-pub(super) use order::Order;
+pub(super) use machine::RecordingMachine;
+pub(super) use model::KvModel;
 
 use super::GROUP;
 use super::world::World;
 
 impl World {
     /// Checks that a member's final state equals the model.
-    pub(super) fn compare_with_order(&self, slot: usize) {
+    pub(super) fn compare_with_model(&self, slot: usize) {
         let view = View::new(&self.slots[slot].store, GROUP);
         let Ok(page) = view.page(&PageQuery {
             limit: usize::MAX,
@@ -33,12 +33,12 @@ impl World {
             .map(|entry| (entry.key, (entry.record.mod_revision, entry.record.value)))
             .collect();
         assert!(
-            page.revision == self.order.revision(),
+            page.revision == self.model.revision(),
             "{} ends at another revision",
             self.slots[slot].name
         );
         assert!(
-            found == self.order.state(),
+            found == self.model.state(),
             "{} ends with other keys than were written",
             self.slots[slot].name
         );

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::map::{Contact, Id, Map, Name};
+use super::map::{ClusterMap, Endpoint, Name, ProcessId};
 use super::wire::{Malformed, wire};
 
 /// The maximum message size. It fits the largest value.
@@ -15,7 +15,7 @@ pub const MAX_FRAME: usize = (512 << 20) + (64 << 10);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
     /// The sending process.
-    pub from: Id,
+    pub from: ProcessId,
     /// The message.
     pub message: Message,
 }
@@ -40,23 +40,23 @@ impl Envelope {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
     /// From a node to a controller.
-    Ask(Ask),
+    Request(ControllerRequest),
     /// From a controller to a node.
-    Tell(Tell),
+    Response(ControllerResponse),
     /// From a node to a node.
-    Stream(Stream),
+    Replication(ReplicationMessage),
 }
-wire!(enum Message { 1 Ask(ask), 2 Tell(tell), 3 Stream(stream) });
+wire!(enum Message { 1 Request(ask), 2 Response(tell), 3 Replication(stream) });
 
 /// A request from a node to a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum ControllerRequest {
     /// Registers the process under its pod name.
     Register {
         /// The incarnation that currently has the name.
         replaces: Option<u64>,
         /// The address for clients.
-        contact: Contact,
+        contact: Endpoint,
     },
     /// Heartbeat. For a primary it also renews the lease.
     Renew {
@@ -68,7 +68,7 @@ pub enum Ask {
         position: Option<Position>,
     },
     /// Changes the in-sync set: see [`super::Command::UpdateInSync`].
-    Sync {
+    UpdateInSync {
         /// The shard.
         shard: u32,
         /// The primary's epoch.
@@ -86,26 +86,26 @@ pub enum Ask {
         epoch: u64,
     },
     /// Commits a slot migration: see [`super::Command::FinishMigration`].
-    Hand {
+    FinishMigration {
         /// The source shard.
         shard: u32,
         /// The source primary's epoch.
         epoch: u64,
         /// The migration's id.
-        gift: u64,
+        migration: u64,
         /// The importing primary's epoch.
         to_epoch: u64,
     },
 }
-wire!(enum Ask {
+wire!(enum ControllerRequest {
     1 Register { replaces, contact },
     2 Renew { sent, version, position },
-    3 Sync { shard, epoch, revision, in_sync },
+    3 UpdateInSync { shard, epoch, revision, in_sync },
     4 Resign { shard, epoch },
-    5 Hand { shard, epoch, gift, to_epoch },
+    5 FinishMigration { shard, epoch, migration, to_epoch },
 });
 
-impl Ask {
+impl ControllerRequest {
     /// Requests [`ControllerResponse::Failed`].
     ///
     /// A member of an earlier release closes the connection on an unknown variant, but ignores a resignation from a shard that
@@ -119,11 +119,11 @@ impl Ask {
 
 /// A message from a controller to a node. `Map` and `ReportPosition` are also sent unsolicited.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Tell {
+pub enum ControllerResponse {
     /// The current cluster map.
-    Map(Arc<Map>),
+    Map(Arc<ClusterMap>),
     /// The active controller, as far as the sender knows.
-    Ruler(Option<Name>),
+    ActiveController(Option<Name>),
     /// Grants the primary a lease, which starts at the send time of its renewal.
     Lease {
         /// The incarnation that sent the renewal.
@@ -136,15 +136,15 @@ pub enum Tell {
         epoch: u64,
     },
     /// Asks the node to renew now, because a failover needs its replication position.
-    Report,
+    ReportPosition,
     /// The processes that have stopped renewing. Sent only in response to [`ControllerRequest::FAILURES`].
-    Failed(BTreeSet<Id>),
+    Failed(BTreeSet<ProcessId>),
 }
-wire!(enum Tell {
+wire!(enum ControllerResponse {
     1 Map(map),
-    2 Ruler(ruler),
+    2 ActiveController(ruler),
     3 Lease { to, sent, shard, epoch },
-    4 Report,
+    4 ReportPosition,
     5 Failed(failed),
 });
 
@@ -160,96 +160,96 @@ wire!(struct Position { epoch, offset });
 
 /// A message of replication or slot migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Stream {
+pub enum ReplicationMessage {
     /// A replica requests a partial resync from its position, or a full resync.
-    Follow {
+    Psync {
         /// The primary's epoch.
         epoch: u64,
         /// Identifies the stream. It increases with each request.
-        ask: u64,
+        stream_id: u64,
         /// The replica's position; `None` if its data is incomplete.
         position: Option<Position>,
     },
     /// One message of the primary's stream.
-    Feed {
+    Data {
         /// The incarnation that requested the stream.
         to: u64,
         /// The primary's epoch.
         epoch: u64,
         /// The stream that this message belongs to.
-        ask: u64,
+        stream_id: u64,
         /// The sequence number. The receiver accepts no gaps.
-        number: u64,
+        sequence: u64,
         /// The content.
-        piece: Piece,
+        payload: Payload,
     },
     /// A replica has applied all messages before `next`.
     Ack {
         /// The primary's epoch.
         epoch: u64,
         /// The acknowledged stream.
-        ask: u64,
+        stream_id: u64,
         /// The next expected sequence number.
         next: u64,
     },
     /// A replica is shutting down.
-    Bye {
+    Disconnect {
         /// The primary's epoch.
         epoch: u64,
     },
     /// An importing primary requests the slots that the map migrates to it.
-    Take {
+    Import {
         /// The migrating primary's epoch.
         epoch: u64,
         /// Identifies the stream. It increases with each request.
-        ask: u64,
+        stream_id: u64,
         /// The migration's id.
-        gift: u64,
+        migration: u64,
         /// The importing primary's epoch.
         to_epoch: u64,
     },
 }
-wire!(enum Stream {
-    1 Follow { epoch, ask, position },
-    2 Feed { to, epoch, ask, number, piece },
-    3 Ack { epoch, ask, next },
-    4 Bye { epoch },
-    5 Take { epoch, ask, gift, to_epoch },
+wire!(enum ReplicationMessage {
+    1 Psync { epoch, stream_id, position },
+    2 Data { to, epoch, stream_id, sequence, payload },
+    3 Ack { epoch, stream_id, next },
+    4 Disconnect { epoch },
+    5 Import { epoch, stream_id, migration, to_epoch },
 });
 
 /// The content of a [`ReplicationMessage::Data`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Piece {
+pub enum Payload {
     /// Starts a partial resync: frames continue from the replica's position.
-    Resume {
+    PartialResync {
         /// The replica's offset.
         offset: u64,
     },
     /// Starts a full resync: the replica discards its data, and a snapshot follows.
-    Begin {
+    FullResync {
         /// The primary's replication offset.
         offset: u64,
     },
     /// Snapshot frames. They do not advance the replication offset.
-    Copy(Bytes),
+    Snapshot(Bytes),
     /// The snapshot is complete.
-    Whole,
+    SnapshotEnd,
     /// Frames of the replication stream.
     Frames(Bytes),
     /// Keeps an idle stream alive.
-    Idle,
+    Heartbeat,
     /// Starts a snapshot of the changed slots only. The replica keeps its other slots.
-    Renew {
+    SlotResync {
         /// The primary's replication offset.
         offset: u64,
     },
 }
-wire!(enum Piece {
-    1 Resume { offset },
-    2 Begin { offset },
-    3 Copy(frames),
-    4 Whole,
+wire!(enum Payload {
+    1 PartialResync { offset },
+    2 FullResync { offset },
+    3 Snapshot(frames),
+    4 SnapshotEnd,
     5 Frames(frames),
-    6 Idle,
-    7 Renew { offset },
+    6 Heartbeat,
+    7 SlotResync { offset },
 });

@@ -47,7 +47,8 @@ mod wire;
 
 pub use bus::*;
 pub use map::{
-    Command, Contact, Gift, Id, Layout, Machine, Map, Member, Name, Role, Ruler, Shard, read_map,
+    ActiveController, ClusterMap, Command, Endpoint, Layout, MapStateMachine, Member, Name,
+    ProcessId, Role, Shard, SlotMigration, read_map,
 };
 pub use settings::{Acknowledge, Settings};
 pub use wire::Malformed;
@@ -60,6 +61,6 @@ pub mod control {
 /// The node, with its inputs and effects.
 pub mod member {
     pub use super::node::{
-        Barrier, Data, Effect, Health, Input, Node, Refusal, Route, Uncounted, Verdict,
+        AdmitError, Barrier, Effect, EngineHandle, Health, Input, Node, Release, Route, WaitError,
     };
 }

@@ -22,19 +22,19 @@ pub struct Settings {
     /// By how many percent the fastest clock may run ahead of the slowest.
     pub drift_percent: u32,
     /// The interval between renewals.
-    pub renew_every: Duration,
+    pub renew_interval: Duration,
     /// A replica or primary counts as disconnected after this much silence.
-    pub silence: Duration,
+    pub replication_timeout: Duration,
     /// When writes are acknowledged.
     pub acknowledge: Acknowledge,
     /// The size of the replication backlog, in bytes.
     pub backlog: u64,
     /// The approximate size of one snapshot message.
-    pub copy_bytes: usize,
+    pub snapshot_chunk_bytes: usize,
     /// The nodes that run the Raft members.
     pub group: Vec<Name>,
     /// How long the controller waits for all nodes before it creates the first shards.
-    pub gather: Duration,
+    pub bootstrap_wait: Duration,
 }
 
 impl Default for Settings {
@@ -42,13 +42,13 @@ impl Default for Settings {
         Self {
             lease: Duration::from_millis(1500),
             drift_percent: 5,
-            renew_every: Duration::from_millis(300),
-            silence: Duration::from_millis(1000),
+            renew_interval: Duration::from_millis(300),
+            replication_timeout: Duration::from_millis(1000),
             acknowledge: Acknowledge::Primary,
             backlog: 16 << 20,
-            copy_bytes: 64 << 10,
+            snapshot_chunk_bytes: 64 << 10,
             group: Vec::new(),
-            gather: Duration::from_secs(3),
+            bootstrap_wait: Duration::from_secs(3),
         }
     }
 }
@@ -60,17 +60,20 @@ impl Settings {
     /// Describes the first invalid setting.
     pub fn validate(&self) -> Result<(), &'static str> {
         let wrong = [
-            (self.group.is_empty(), "the Raft group needs at least one voter"),
             (
-                self.renew_every.is_zero(),
+                self.group.is_empty(),
+                "the Raft group needs at least one voter",
+            ),
+            (
+                self.renew_interval.is_zero(),
                 "the lease renewal interval must not be zero",
             ),
             (
-                self.lease < self.renew_every * 3,
+                self.lease < self.renew_interval * 3,
                 "a lease must last for three renewals",
             ),
             (
-                self.silence < self.renew_every * 2,
+                self.replication_timeout < self.renew_interval * 2,
                 "the replication timeout must last for two renewals",
             ),
             (
@@ -84,11 +87,11 @@ impl Settings {
 
     /// How long a member must be silent before clients are told that it has failed. It outlasts a change of controller.
     pub(super) fn failure_timeout(&self) -> Duration {
-        self.silence * 3
+        self.replication_timeout * 3
     }
 
     /// How long a controller waits for a lease to expire, allowing for clock drift.
-    pub(super) fn lapse(&self) -> Duration {
+    pub(super) fn lease_wait(&self) -> Duration {
         self.lease + self.lease * self.drift_percent / 100
     }
 }
@@ -98,13 +101,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_defaults_hold_and_wrong_settings_are_named() {
+    fn defaults_are_valid_and_errors_name_the_setting() {
         let good = Settings {
             group: vec!["a-0".into()],
             ..Settings::default()
         };
         assert_eq!(good.validate(), Ok(()));
-        assert_eq!(good.lapse(), Duration::from_millis(1575));
+        assert_eq!(good.lease_wait(), Duration::from_millis(1575));
         let wrong = Settings {
             group: Vec::new(),
             ..good

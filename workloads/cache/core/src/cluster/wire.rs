@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_that_lies_ends_with_the_bytes() {
+    fn an_oversized_length_is_rejected() {
         let mut lie = vec![VERSION];
         u64::MAX.put(&mut lie);
         assert_eq!(decode::<Vec<u64>>(lie.into()), Err(Malformed("truncated")));

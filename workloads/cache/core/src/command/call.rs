@@ -2,10 +2,10 @@
 
 use quorate_resp::{Args, Reply, integer};
 
-use super::{Command, Refusal, Stop};
+use super::{Command, CommandError, Stop};
 use crate::Session;
-use crate::engine::{Config, Heat, Key, SlowLog, Space};
-use crate::memory::{Entry, Kind, Place};
+use crate::engine::{Config, HotKeys, Key, Keyspace, SlowLog};
+use crate::memory::{Entry, EntryAddr, Kind};
 use crate::slot::Slots;
 
 pub(crate) struct Call<'a> {
@@ -13,10 +13,10 @@ pub(crate) struct Call<'a> {
     pub args: Args<'a>,
     pub reply: Reply<'a>,
     pub session: &'a mut Session,
-    pub space: &'a mut Space,
+    pub keyspace: &'a mut Keyspace,
     pub config: &'a mut Config,
-    pub slow: &'a mut SlowLog,
-    pub heat: &'a Heat,
+    pub slow_log: &'a mut SlowLog,
+    pub hot_keys: &'a HotKeys,
     pub random: &'a mut fastrand::Rng,
     pub jitter_percent: u8,
     pub password: Option<&'a [u8]>,
@@ -27,55 +27,59 @@ pub(crate) struct Call<'a> {
 
 impl<'a> Call<'a> {
     /// An argument by index. The arity check guarantees that it exists.
-    pub fn word(&self, at: usize) -> &'a [u8] {
+    pub fn arg(&self, at: usize) -> &'a [u8] {
         self.args.get(at).unwrap_or_default()
     }
 
     /// An argument as a key of the selected database.
     pub fn key(&self, at: usize) -> Key<'a> {
-        self.named(self.word(at))
+        self.key_named(self.arg(at))
     }
 
-    pub fn named(&self, name: &'a [u8]) -> Key<'a> {
-        self.space.key(self.session.database, name)
+    pub fn key_named(&self, name: &'a [u8]) -> Key<'a> {
+        self.keyspace.key(self.session.database, name)
     }
 
-    pub fn integer(&self, at: usize) -> Result<i64, Refusal> {
-        integer(self.word(at)).ok_or(Refusal::NotInteger)
+    pub fn integer(&self, at: usize) -> Result<i64, CommandError> {
+        integer(self.arg(at)).ok_or(CommandError::NotInteger)
     }
 
     /// Compares an argument case-insensitively.
-    pub fn says(&self, at: usize, word: &str) -> bool {
-        self.word(at).eq_ignore_ascii_case(word.as_bytes())
+    pub fn arg_is(&self, at: usize, word: &str) -> bool {
+        self.arg(at).eq_ignore_ascii_case(word.as_bytes())
     }
 
-    pub fn entry(&self, place: Place) -> Entry<'_> {
-        self.space.entry(place)
+    pub fn entry(&self, addr: EntryAddr) -> Entry<'_> {
+        self.keyspace.entry(addr)
     }
 
-    fn is_a(&self, place: Option<Place>, kind: Kind) -> Result<Option<Place>, Refusal> {
-        match place {
-            Some(place) if self.entry(place).kind() != kind => Err(Refusal::WrongType),
-            place => Ok(place),
+    fn check_type(
+        &self,
+        addr: Option<EntryAddr>,
+        kind: Kind,
+    ) -> Result<Option<EntryAddr>, CommandError> {
+        match addr {
+            Some(addr) if self.entry(addr).kind() != kind => Err(CommandError::WrongType),
+            addr => Ok(addr),
         }
     }
 
     /// Looks up a key for reading and checks its type. Counts a hit or a miss.
-    pub fn read(&mut self, key: &Key<'_>, kind: Kind) -> Result<Option<Place>, Refusal> {
-        let place = self.space.read(key);
-        self.is_a(place, kind)
+    pub fn read(&mut self, key: &Key<'_>, kind: Kind) -> Result<Option<EntryAddr>, CommandError> {
+        let addr = self.keyspace.read(key);
+        self.check_type(addr, kind)
     }
 
     /// Looks up a key for writing and checks its type.
-    pub fn look(&mut self, key: &Key<'_>, kind: Kind) -> Result<Option<Place>, Refusal> {
-        let place = self.space.look(key);
-        self.is_a(place, kind)
+    pub fn lookup(&mut self, key: &Key<'_>, kind: Kind) -> Result<Option<EntryAddr>, CommandError> {
+        let addr = self.keyspace.lookup(key);
+        self.check_type(addr, kind)
     }
 
     /// Replies with a string's value, or null.
-    pub fn tell(&mut self, place: Option<Place>) {
-        match place {
-            Some(place) => self.reply.bulk(self.space.entry(place).value()),
+    pub fn reply_value(&mut self, addr: Option<EntryAddr>) {
+        match addr {
+            Some(addr) => self.reply.bulk(self.keyspace.entry(addr).value()),
             None => self.reply.null(),
         }
     }
@@ -92,9 +96,9 @@ impl<'a> Call<'a> {
     }
 
     /// The error for an unknown subcommand.
-    pub fn no_subcommand(&self) -> Stop {
-        Refusal::Subcommand {
-            word: String::from_utf8_lossy(self.word(1))
+    pub fn unknown_subcommand(&self) -> Stop {
+        CommandError::Subcommand {
+            word: String::from_utf8_lossy(self.arg(1))
                 .chars()
                 .take(128)
                 .collect(),

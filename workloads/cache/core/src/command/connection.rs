@@ -1,10 +1,10 @@
 //! Connection commands: `PING`, `AUTH`, `HELLO`, `CLIENT`, `WAIT` and others.
 
-use quorate_resp::{Version, integer, is_password};
+use quorate_resp::{Version, integer, password_matches};
 
-use super::{Call, Refusal, Stop};
+use super::{Call, CommandError, Stop};
 use crate::engine::Wait;
-use crate::session::Replies;
+use crate::session::ReplyMode;
 
 type Done = Result<(), Stop>;
 
@@ -14,14 +14,14 @@ pub const REDIS_VERSION: &str = "7.0.15";
 pub(super) fn ping(call: &mut Call<'_>) -> Done {
     match call.args.len() {
         1 => call.reply.simple("PONG"),
-        2 => call.reply.bulk(call.word(1)),
-        _ => return Err(Refusal::Arity("ping").into()),
+        2 => call.reply.bulk(call.arg(1)),
+        _ => return Err(CommandError::Arity("ping").into()),
     }
     Ok(())
 }
 
 pub(super) fn echo(call: &mut Call<'_>) -> Done {
-    call.reply.bulk(call.word(1));
+    call.reply.bulk(call.arg(1));
     Ok(())
 }
 
@@ -37,39 +37,39 @@ pub(super) fn reset(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-fn log_in(call: &mut Call<'_>, user: &[u8], said: &[u8]) -> Result<(), Refusal> {
+fn log_in(call: &mut Call<'_>, user: &[u8], given: &[u8]) -> Result<(), CommandError> {
     let is_right = call
         .password
-        .is_none_or(|password| is_password(said, password));
+        .is_none_or(|password| password_matches(given, password));
     if user != b"default" || !is_right {
-        return Err(Refusal::WrongPass);
+        return Err(CommandError::WrongPass);
     }
-    call.session.is_known = true;
+    call.session.is_authenticated = true;
     Ok(())
 }
 
 pub(super) fn auth(call: &mut Call<'_>) -> Done {
     match call.args.len() {
         2 if call.password.is_none() => {
-            return Err(Refusal::other(
+            return Err(CommandError::other(
                 "AUTH <password> called without any password configured for the default user. \
                  Are you sure your configuration is correct?",
             )
             .into());
         }
-        2 => log_in(call, b"default", call.word(1))?,
-        3 => log_in(call, call.word(1), call.word(2))?,
-        _ => return Err(Refusal::Syntax.into()),
+        2 => log_in(call, b"default", call.arg(1))?,
+        3 => log_in(call, call.arg(1), call.arg(2))?,
+        _ => return Err(CommandError::Syntax.into()),
     }
     call.reply.ok();
     Ok(())
 }
 
 /// Validates a client name: `CLIENT LIST` allows no spaces or special characters.
-fn checked_name(name: &[u8]) -> Result<Vec<u8>, Refusal> {
+fn checked_name(name: &[u8]) -> Result<Vec<u8>, CommandError> {
     match name.iter().all(|byte| (b'!'..=b'~').contains(byte)) {
         true => Ok(name.to_vec()),
-        false => Err(Refusal::other(
+        false => Err(CommandError::other(
             "Client names cannot contain spaces, newlines or special characters.",
         )),
     }
@@ -80,10 +80,10 @@ pub(super) fn hello(call: &mut Call<'_>) -> Done {
         None => call.reply.version,
         Some(Some(2)) => Version::Resp2,
         Some(Some(3)) => Version::Resp3,
-        Some(Some(_)) => return Err(Refusal::NoProto.into()),
+        Some(Some(_)) => return Err(CommandError::NoProto.into()),
         Some(None) => {
             return Err(
-                Refusal::other("Protocol version is not an integer or out of range").into(),
+                CommandError::other("Protocol version is not an integer or out of range").into(),
             );
         }
     };
@@ -91,19 +91,21 @@ pub(super) fn hello(call: &mut Call<'_>) -> Done {
     let mut at = 2;
     while at < call.args.len() {
         let more = call.args.len() - at - 1;
-        if call.says(at, "auth") && more >= 2 {
-            log_in(call, call.word(at + 1), call.word(at + 2))?;
+        if call.arg_is(at, "auth") && more >= 2 {
+            log_in(call, call.arg(at + 1), call.arg(at + 2))?;
             at += 3;
-        } else if call.says(at, "setname") && more >= 1 {
-            name = Some(checked_name(call.word(at + 1))?);
+        } else if call.arg_is(at, "setname") && more >= 1 {
+            name = Some(checked_name(call.arg(at + 1))?);
             at += 2;
         } else {
-            let option = call.word(at).escape_ascii();
-            return Err(Refusal::other(format!("Syntax error in HELLO option '{option}'")).into());
+            let option = call.arg(at).escape_ascii();
+            return Err(
+                CommandError::other(format!("Syntax error in HELLO option '{option}'")).into(),
+            );
         }
     }
-    if call.password.is_some() && !call.session.is_known {
-        return Err(Refusal::HelloFirst.into());
+    if call.password.is_some() && !call.session.is_authenticated {
+        return Err(CommandError::HelloFirst.into());
     }
     if let Some(name) = name {
         call.session.name = name;
@@ -127,7 +129,7 @@ pub(super) fn hello(call: &mut Call<'_>) -> Done {
         b"standalone"
     });
     call.reply.bulk(b"role");
-    call.reply.bulk(if call.space.follows {
+    call.reply.bulk(if call.keyspace.is_replica {
         b"replica"
     } else {
         b"master"
@@ -139,51 +141,54 @@ pub(super) fn hello(call: &mut Call<'_>) -> Done {
 
 pub(super) fn wait(call: &mut Call<'_>) -> Done {
     let replicas = call.integer(1)?;
-    let millis =
-        integer(call.word(2)).ok_or(Refusal::other("timeout is not an integer or out of range"))?;
+    let millis = integer(call.arg(2)).ok_or(CommandError::other(
+        "timeout is not an integer or out of range",
+    ))?;
     Err(Stop::Wait(Wait {
         replicas: u64::try_from(replicas).unwrap_or(0),
-        millis: u64::try_from(millis).map_err(|_| Refusal::other("timeout is negative"))?,
+        millis: u64::try_from(millis).map_err(|_| CommandError::other("timeout is negative"))?,
     }))
 }
 
 /// The `CLIENT` subcommands about this connection. The server handles those about other connections.
 pub(super) fn client(call: &mut Call<'_>) -> Done {
-    let word = call.word(1).to_ascii_lowercase();
+    let word = call.arg(1).to_ascii_lowercase();
     match (&word[..], call.args.len()) {
         (b"id", 2) => call.reply.integer(call.session.id as i64),
         (b"getname", 2) if call.session.name.is_empty() => call.reply.null(),
         (b"getname", 2) => call.reply.bulk(&call.session.name),
         (b"setname", 3) => {
-            call.session.name = checked_name(call.word(2))?;
+            call.session.name = checked_name(call.arg(2))?;
             call.reply.ok();
         }
         (b"setinfo", 4) => {
             let which = match () {
-                () if call.says(2, "lib-name") => 0,
-                () if call.says(2, "lib-ver") => 1,
+                () if call.arg_is(2, "lib-name") => 0,
+                () if call.arg_is(2, "lib-ver") => 1,
                 () => {
-                    let option = call.word(2).escape_ascii();
-                    return Err(Refusal::other(format!("Unrecognized option '{option}'")).into());
+                    let option = call.arg(2).escape_ascii();
+                    return Err(
+                        CommandError::other(format!("Unrecognized option '{option}'")).into(),
+                    );
                 }
             };
-            call.session.library[which] = checked_name(call.word(3))?;
+            call.session.library[which] = checked_name(call.arg(3))?;
             call.reply.ok();
         }
-        (b"no-evict" | b"no-touch", 3) if call.says(2, "on") || call.says(2, "off") => {
+        (b"no-evict" | b"no-touch", 3) if call.arg_is(2, "on") || call.arg_is(2, "off") => {
             call.reply.ok()
         }
-        (b"reply", 3) if call.says(2, "on") => {
-            call.session.replies = Replies::On;
+        (b"reply", 3) if call.arg_is(2, "on") => {
+            call.session.reply_mode = ReplyMode::On;
             call.reply.ok();
         }
-        (b"reply", 3) if call.says(2, "off") => call.session.replies = Replies::Off,
-        (b"reply", 3) if call.says(2, "skip") => call.session.replies = Replies::SkipNext,
-        (b"reply" | b"no-evict" | b"no-touch", 3) => return Err(Refusal::Syntax.into()),
+        (b"reply", 3) if call.arg_is(2, "off") => call.session.reply_mode = ReplyMode::Off,
+        (b"reply", 3) if call.arg_is(2, "skip") => call.session.reply_mode = ReplyMode::SkipNext,
+        (b"reply" | b"no-evict" | b"no-touch", 3) => return Err(CommandError::Syntax.into()),
         (b"list" | b"info" | b"kill" | b"unblock" | b"getredir", _) => {
-            return Err(Stop::Shell(call.command));
+            return Err(Stop::Server(call.command));
         }
-        _ => return Err(call.no_subcommand()),
+        _ => return Err(call.unknown_subcommand()),
     }
     Ok(())
 }

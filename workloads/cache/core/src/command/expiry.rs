@@ -2,7 +2,7 @@
 
 use quorate_resp::integer;
 
-use super::{Call, Refusal, Stop};
+use super::{Call, CommandError, Stop};
 use crate::Millis;
 
 type Done = Result<(), Stop>;
@@ -38,10 +38,10 @@ impl Unit {
         };
         match self {
             Self::Seconds | Self::Millis => {
-                let end = millis.checked_add(call.space.now as i64)?;
+                let end = millis.checked_add(call.keyspace.now as i64)?;
                 // Jitter only shortens a TTL, so no key is served after its requested expiry.
                 match millis / 100 * i64::from(call.jitter_percent) {
-                    most @ 1.. => Some(end - call.random.i64(0..=most)),
+                    max_jitter @ 1.. => Some(end - call.random.i64(0..=max_jitter)),
                     _ => Some(end),
                 }
             }
@@ -51,11 +51,15 @@ impl Unit {
 }
 
 /// Parses the expiry argument of a command such as `SET`. It must be positive.
-pub(super) fn end(call: &mut Call<'_>, at: usize, unit: Unit) -> Result<Millis, Refusal> {
+pub(super) fn parse_expiry(
+    call: &mut Call<'_>,
+    at: usize,
+    unit: Unit,
+) -> Result<Millis, CommandError> {
     let number = call.integer(at)?;
     let end = unit.since_epoch(number, call).filter(|_| number > 0);
     end.map(|end| end as Millis)
-        .ok_or(Refusal::ExpireTime(call.command.name))
+        .ok_or(CommandError::ExpireTime(call.command.name))
 }
 
 /// EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT.
@@ -66,17 +70,17 @@ pub(super) fn expire(call: &mut Call<'_>) -> Done {
         mut only_later,
         mut only_sooner,
     ] = [false; 4];
-    let number = integer(call.word(2)).ok_or(Refusal::NotInteger)?;
+    let number = integer(call.arg(2)).ok_or(CommandError::NotInteger)?;
     for at in 3..call.args.len() {
         let option = match () {
-            () if call.says(at, "nx") => &mut only_without,
-            () if call.says(at, "xx") => &mut only_with,
-            () if call.says(at, "gt") => &mut only_later,
-            () if call.says(at, "lt") => &mut only_sooner,
+            () if call.arg_is(at, "nx") => &mut only_without,
+            () if call.arg_is(at, "xx") => &mut only_with,
+            () if call.arg_is(at, "gt") => &mut only_later,
+            () if call.arg_is(at, "lt") => &mut only_sooner,
             () => {
-                return Err(Refusal::other(format!(
+                return Err(CommandError::other(format!(
                     "Unsupported option {}",
-                    call.word(at).escape_ascii()
+                    call.arg(at).escape_ascii()
                 ))
                 .into());
             }
@@ -84,13 +88,15 @@ pub(super) fn expire(call: &mut Call<'_>) -> Done {
         *option = true;
     }
     if only_without && (only_with || only_later || only_sooner) {
-        return Err(Refusal::other(
+        return Err(CommandError::other(
             "NX and XX, GT or LT options at the same time are not compatible",
         )
         .into());
     }
     if only_later && only_sooner {
-        return Err(Refusal::other("GT and LT options at the same time are not compatible").into());
+        return Err(
+            CommandError::other("GT and LT options at the same time are not compatible").into(),
+        );
     }
     let unit = match call.command.name {
         "expire" => Unit::Seconds,
@@ -98,24 +104,24 @@ pub(super) fn expire(call: &mut Call<'_>) -> Done {
         "expireat" => Unit::AtSeconds,
         _ => Unit::AtMillis,
     };
-    let now = call.space.now;
+    let now = call.keyspace.now;
     let end = unit
         .since_epoch(number, call)
-        .ok_or(Refusal::ExpireTime(call.command.name))?;
+        .ok_or(CommandError::ExpireTime(call.command.name))?;
     let key = call.key(1);
-    let Some(place) = call.space.look(&key) else {
+    let Some(addr) = call.keyspace.lookup(&key) else {
         call.reply.integer(0);
         return Ok(());
     };
-    let old = call.entry(place).expires().map(|old| old as i64);
+    let old = call.entry(addr).expires().map(|old| old as i64);
     let is_refused = only_without && old.is_some()
         || only_with && old.is_none()
         || only_later && old.is_none_or(|old| end <= old)
         || only_sooner && old.is_some_and(|old| end >= old);
     if !is_refused {
         match Millis::try_from(end) {
-            Ok(end) if end > now => call.space.expire(&key, place, Some(end))?,
-            _ => call.space.delete(place),
+            Ok(end) if end > now => call.keyspace.expire(&key, addr, Some(end))?,
+            _ => call.keyspace.delete(addr),
         }
     }
     call.reply.integer((!is_refused).into());
@@ -124,9 +130,9 @@ pub(super) fn expire(call: &mut Call<'_>) -> Done {
 
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.
 pub(super) fn ttl(call: &mut Call<'_>) -> Done {
-    let found = call.space.look(&call.key(1));
-    let now = call.space.now as i64;
-    let told = match found.map(|place| call.entry(place).expires()) {
+    let found = call.keyspace.lookup(&call.key(1));
+    let now = call.keyspace.now as i64;
+    let result = match found.map(|addr| call.entry(addr).expires()) {
         None => -2,
         Some(None) => -1,
         Some(Some(end)) => match call.command.name {
@@ -136,16 +142,16 @@ pub(super) fn ttl(call: &mut Call<'_>) -> Done {
             _ => end as i64,
         },
     };
-    call.reply.integer(told);
+    call.reply.integer(result);
     Ok(())
 }
 
 pub(super) fn persist(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
-    let found = call.space.look(&key);
-    let found = found.filter(|place| call.entry(*place).expires().is_some());
-    if let Some(place) = found {
-        call.space.expire(&key, place, None)?;
+    let found = call.keyspace.lookup(&key);
+    let found = found.filter(|addr| call.entry(*addr).expires().is_some());
+    if let Some(addr) = found {
+        call.keyspace.expire(&key, addr, None)?;
     }
     call.reply.integer(found.is_some().into());
     Ok(())

@@ -12,18 +12,18 @@ pub(super) fn matches(pattern: &[u8], text: &[u8]) -> bool {
             continue;
         }
         if let Some((first, rest)) = text.split_first()
-            && let Some(behind) = one(pattern, *first)
+            && let Some(after) = match_one(pattern, *first)
         {
-            (pattern, text) = (behind, rest);
+            (pattern, text) = (after, rest);
             continue;
         }
         if text.is_empty() {
             return pattern.is_empty();
         }
         match star {
-            Some((behind, [_, rest @ ..])) => {
-                star = Some((behind, rest));
-                (pattern, text) = (behind, rest);
+            Some((after, [_, rest @ ..])) => {
+                star = Some((after, rest));
+                (pattern, text) = (after, rest);
             }
             _ => return false,
         }
@@ -31,10 +31,10 @@ pub(super) fn matches(pattern: &[u8], text: &[u8]) -> bool {
 }
 
 /// The rest of the pattern, if its first element matches this byte.
-fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+fn match_one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     match pattern {
         [b'?', rest @ ..] => Some(rest),
-        [b'[', rest @ ..] => set(rest, byte),
+        [b'[', rest @ ..] => match_class(rest, byte),
         [b'\\', escaped, rest @ ..] => (*escaped == byte).then_some(rest),
         [own, rest @ ..] => (*own == byte).then_some(rest),
         [] => None,
@@ -42,16 +42,16 @@ fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
 }
 
 /// An unclosed character class extends to the end of the pattern.
-fn set(mut pattern: &[u8], byte: u8) -> Option<&[u8]> {
-    let is_other = pattern.first() == Some(&b'^');
-    if is_other {
+fn match_class(mut pattern: &[u8], byte: u8) -> Option<&[u8]> {
+    let is_negated = pattern.first() == Some(&b'^');
+    if is_negated {
         pattern = &pattern[1..];
     }
     let mut is_in = false;
     loop {
         pattern = match pattern {
-            [b']', rest @ ..] => return (is_in != is_other).then_some(rest),
-            [] => return (is_in != is_other).then_some(pattern),
+            [b']', rest @ ..] => return (is_in != is_negated).then_some(rest),
+            [] => return (is_in != is_negated).then_some(pattern),
             [b'\\', own, rest @ ..] => {
                 is_in |= *own == byte;
                 rest
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cruel_pattern_ends() {
+    fn a_pathological_pattern_terminates() {
         let pattern = [b"a*".repeat(500), b"b".to_vec()].concat();
         assert!(!matches(&pattern, &b"a".repeat(10_000)));
     }

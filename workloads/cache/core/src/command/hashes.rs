@@ -3,7 +3,7 @@
 use quorate_resp::{Decimal, Version, integer};
 
 use super::keys::Scan;
-use super::{Call, Refusal, Stop, glob, numbers};
+use super::{Call, CommandError, Stop, glob, numbers};
 use crate::memory::Kind;
 use crate::memory::fields::{Field, fields, fields_from};
 
@@ -12,16 +12,16 @@ type Done = Result<(), Stop>;
 /// HSET and HMSET.
 pub(super) fn hset(call: &mut Call<'_>) -> Done {
     if call.args.len() % 2 == 1 {
-        return Err(Refusal::Arity(call.command.name).into());
+        return Err(CommandError::Arity(call.command.name).into());
     }
     let key = call.key(1);
-    let mut hash = call.look(&key, Kind::Hash)?;
+    let mut hash = call.lookup(&key, Kind::Hash)?;
     let mut new = 0;
     for at in (2..call.args.len()).step_by(2) {
-        let (is_new, place) = call
-            .space
-            .set_field(&key, hash, call.word(at), call.word(at + 1))?;
-        hash = Some(place);
+        let (is_new, addr) = call
+            .keyspace
+            .set_field(&key, hash, call.arg(at), call.arg(at + 1))?;
+        hash = Some(addr);
         new += i64::from(is_new);
     }
     match call.command.name {
@@ -32,20 +32,20 @@ pub(super) fn hset(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn hsetnx(call: &mut Call<'_>) -> Done {
-    let (key, name) = (call.key(1), call.word(2));
-    let hash = call.look(&key, Kind::Hash)?;
-    let is_there = hash.is_some_and(|place| call.space.field(&key, place, name).is_some());
+    let (key, name) = (call.key(1), call.arg(2));
+    let hash = call.lookup(&key, Kind::Hash)?;
+    let is_there = hash.is_some_and(|addr| call.keyspace.field(&key, addr, name).is_some());
     if !is_there {
-        call.space.set_field(&key, hash, name, call.word(3))?;
+        call.keyspace.set_field(&key, hash, name, call.arg(3))?;
     }
     call.reply.integer((!is_there).into());
     Ok(())
 }
 
 pub(super) fn hget(call: &mut Call<'_>) -> Done {
-    let (key, name) = (call.key(1), call.word(2));
+    let (key, name) = (call.key(1), call.arg(2));
     let hash = call.read(&key, Kind::Hash)?;
-    match hash.and_then(|place| call.space.field(&key, place, name)) {
+    match hash.and_then(|addr| call.keyspace.field(&key, addr, name)) {
         Some(field) => call.reply.bulk(field.value),
         None => call.reply.null(),
     }
@@ -57,7 +57,7 @@ pub(super) fn hmget(call: &mut Call<'_>) -> Done {
     let hash = call.read(&key, Kind::Hash)?;
     call.reply.array(call.args.len() - 2);
     for name in call.args.from(2).iter() {
-        match hash.and_then(|place| call.space.field(&key, place, name)) {
+        match hash.and_then(|addr| call.keyspace.field(&key, addr, name)) {
             Some(field) => call.reply.bulk(field.value),
             None => call.reply.null(),
         }
@@ -67,13 +67,13 @@ pub(super) fn hmget(call: &mut Call<'_>) -> Done {
 
 pub(super) fn hdel(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
-    let mut hash = call.look(&key, Kind::Hash)?;
+    let mut hash = call.lookup(&key, Kind::Hash)?;
     let mut deleted = 0;
     for name in call.args.from(2).iter() {
-        let Some(place) = hash else {
+        let Some(addr) = hash else {
             break;
         };
-        let (was_there, rest) = call.space.delete_field(&key, place, name)?;
+        let (was_there, rest) = call.keyspace.delete_field(&key, addr, name)?;
         hash = rest;
         deleted += i64::from(was_there);
     }
@@ -84,28 +84,28 @@ pub(super) fn hdel(call: &mut Call<'_>) -> Done {
 pub(super) fn hlen(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
     let hash = call.read(&key, Kind::Hash)?;
-    let length = hash.map_or(0, |place| call.space.count_fields(&key, place));
+    let length = hash.map_or(0, |addr| call.keyspace.count_fields(&key, addr));
     call.reply.integer(length as i64);
     Ok(())
 }
 
 /// HEXISTS and HSTRLEN.
 pub(super) fn hstrlen(call: &mut Call<'_>) -> Done {
-    let (key, name) = (call.key(1), call.word(2));
+    let (key, name) = (call.key(1), call.arg(2));
     let hash = call.read(&key, Kind::Hash)?;
-    let field = hash.and_then(|place| call.space.field(&key, place, name));
-    let told = match call.command.name {
+    let field = hash.and_then(|addr| call.keyspace.field(&key, addr, name));
+    let result = match call.command.name {
         "hexists" => field.is_some().into(),
         _ => field.map_or(0, |field| field.value.len() as i64),
     };
-    call.reply.integer(told);
+    call.reply.integer(result);
     Ok(())
 }
 
 /// HKEYS, HVALS and HGETALL.
 pub(super) fn hgetall(call: &mut Call<'_>) -> Done {
     let found = call.read(&call.key(1), Kind::Hash)?;
-    let hash = found.map_or(&b""[..], |place| call.space.entry(place).value());
+    let hash = found.map_or(&b""[..], |addr| call.keyspace.entry(addr).value());
     let length = fields(hash).count();
     let name = call.command.name;
     match name {
@@ -125,15 +125,15 @@ pub(super) fn hgetall(call: &mut Call<'_>) -> Done {
 
 pub(super) fn hincrby(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
-    let (name, by) = (call.word(2), call.integer(3)?);
-    let hash = call.look(&key, Kind::Hash)?;
-    let field = hash.and_then(|place| call.space.field(&key, place, name));
+    let (name, by) = (call.arg(2), call.integer(3)?);
+    let hash = call.lookup(&key, Kind::Hash)?;
+    let field = hash.and_then(|addr| call.keyspace.field(&key, addr, name));
     let old = match field {
-        Some(field) => integer(field.value).ok_or(Refusal::HashNotInteger)?,
+        Some(field) => integer(field.value).ok_or(CommandError::HashNotInteger)?,
         None => 0,
     };
-    let new = old.checked_add(by).ok_or(Refusal::Overflow)?;
-    call.space
+    let new = old.checked_add(by).ok_or(CommandError::Overflow)?;
+    call.keyspace
         .set_field(&key, hash, name, Decimal::of(new).bytes())?;
     call.reply.integer(new);
     Ok(())
@@ -141,42 +141,42 @@ pub(super) fn hincrby(call: &mut Call<'_>) -> Done {
 
 pub(super) fn hincrbyfloat(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
-    let (name, by) = (call.word(2), call.word(3));
+    let (name, by) = (call.arg(2), call.arg(3));
     if numbers::float(by).is_some_and(f64::is_infinite) {
-        return Err(Refusal::other("value is NaN or Infinity").into());
+        return Err(CommandError::other("value is NaN or Infinity").into());
     }
-    let hash = call.look(&key, Kind::Hash)?;
-    let field = hash.and_then(|place| call.space.field(&key, place, name));
+    let hash = call.lookup(&key, Kind::Hash)?;
+    let field = hash.and_then(|addr| call.keyspace.field(&key, addr, name));
     let new = numbers::sum(
         field.map_or(b"0", |field| field.value),
         by,
-        Refusal::HashNotFloat,
+        CommandError::HashNotFloat,
     )?;
-    call.space.set_field(&key, hash, name, new.as_bytes())?;
+    call.keyspace.set_field(&key, hash, name, new.as_bytes())?;
     call.reply.bulk(new.as_bytes());
     Ok(())
 }
 
 /// The limit for a negative HRANDFIELD count. With repetition, the hash's size does not bound the reply.
-const MOST_REPEATED: i64 = 1 << 20;
+const MAX_REPEATED_FIELDS: i64 = 1 << 20;
 
 /// HRANDFIELD: one field, or `count` distinct fields. A negative count allows repetition.
 pub(super) fn hrandfield(call: &mut Call<'_>) -> Done {
     let count = (call.args.len() > 2).then(|| call.integer(2)).transpose()?;
     let with_values = match call.args.len() {
-        4 if call.says(3, "withvalues") => true,
-        4.. => return Err(Refusal::Syntax.into()),
+        4 if call.arg_is(3, "withvalues") => true,
+        4.. => return Err(CommandError::Syntax.into()),
         _ => false,
     };
-    if count.is_some_and(|count| count < -MOST_REPEATED) {
-        return Err(Refusal::other("value is out of range").into());
+    if count.is_some_and(|count| count < -MAX_REPEATED_FIELDS) {
+        return Err(CommandError::other("value is out of range").into());
     }
     let key = call.key(1);
     let found = call.read(&key, Kind::Hash)?;
     let wanted = count.map_or((1, false), |it| (it.unsigned_abs() as usize, it < 0));
-    let starts = found.map(|place| call.space.sample_fields(&key, place, wanted, call.random));
+    let starts = found.map(|addr| call.keyspace.sample_fields(&key, addr, wanted, call.random));
     let starts = starts.unwrap_or_default();
-    let hash = found.map_or(&b""[..], |place| call.space.entry(place).value());
+    let hash = found.map_or(&b""[..], |addr| call.keyspace.entry(addr).value());
     let field = |start: &u32| fields_from(hash, *start as usize).next();
     if count.is_none() {
         match starts.first().and_then(field) {
@@ -211,20 +211,20 @@ pub(super) fn hscan(call: &mut Call<'_>) -> Done {
     let wanted = scan.count.max(MIN_SCAN_FIELDS + 1);
     let from = u32::try_from(scan.cursor.number()).ok();
     let (starts, next) = match found.zip(from) {
-        Some((place, from)) => call.space.scan_fields(&key, place, from, wanted),
+        Some((addr, from)) => call.keyspace.scan_fields(&key, addr, from, wanted),
         None => (Vec::new(), None),
     };
-    let hash = found.map_or(&b""[..], |place| call.space.entry(place).value());
+    let hash = found.map_or(&b""[..], |addr| call.keyspace.entry(addr).value());
     let is_match = |field: &Field<'_>| {
         scan.pattern
             .is_none_or(|pattern| glob::matches(pattern, field.name))
     };
     let field = |start: &u32| fields_from(hash, *start as usize).next();
-    let told: Vec<_> = starts.iter().filter_map(field).filter(is_match).collect();
+    let result: Vec<_> = starts.iter().filter_map(field).filter(is_match).collect();
     call.reply.array(2);
     call.reply.text(next.unwrap_or(0));
-    call.reply.array(2 * told.len());
-    for field in told {
+    call.reply.array(2 * result.len());
+    for field in result {
         call.reply.bulk(field.name);
         call.reply.bulk(field.value);
     }

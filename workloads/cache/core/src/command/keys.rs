@@ -2,10 +2,10 @@
 
 use quorate_resp::integer;
 
-use super::{Call, Refusal, Stop, glob};
+use super::{Call, CommandError, Stop, glob};
 use crate::engine::{Config, Cursor, DATABASES, HASH_MAX_ENTRIES, HASH_MAX_VALUE};
 use crate::memory::fields::fields;
-use crate::memory::{Kind, Place};
+use crate::memory::{EntryAddr, Kind};
 
 type Done = Result<(), Stop>;
 
@@ -13,11 +13,11 @@ type Done = Result<(), Stop>;
 pub(super) fn del(call: &mut Call<'_>) -> Done {
     let mut deleted = 0;
     for name in call.args.from(1).iter() {
-        let key = call.named(name);
+        let key = call.key_named(name);
         // Invalidate the lease even if the key is missing: its holder may have fetched the old value.
-        call.space.leases.end(&key);
-        if let Some(place) = call.space.look(&key) {
-            call.space.delete(place);
+        call.keyspace.leases.invalidate(&key);
+        if let Some(addr) = call.keyspace.lookup(&key) {
+            call.keyspace.delete(addr);
             deleted += 1;
         }
     }
@@ -29,48 +29,48 @@ pub(super) fn del(call: &mut Call<'_>) -> Done {
 pub(super) fn exists(call: &mut Call<'_>) -> Done {
     let names = call.args.from(1).iter();
     let found = names
-        .filter(|name| call.space.read(&call.named(name)).is_some())
+        .filter(|name| call.keyspace.read(&call.key_named(name)).is_some())
         .count();
     call.reply.integer(found as i64);
     Ok(())
 }
 
 pub(super) fn kind(call: &mut Call<'_>) -> Done {
-    let found = call.space.look(&call.key(1));
-    let name = found.map_or("none", |place| call.entry(place).kind().name());
+    let found = call.keyspace.lookup(&call.key(1));
+    let name = found.map_or("none", |addr| call.entry(addr).kind().name());
     call.reply.simple(name);
     Ok(())
 }
 
 /// The entries that have not expired and that match the pattern and type.
-fn shown(
+fn filter_visible(
     call: &Call<'_>,
-    places: Vec<Place>,
+    addrs: Vec<EntryAddr>,
     pattern: Option<&[u8]>,
     kind: Option<&[u8]>,
-) -> Vec<Place> {
-    let is_shown = |place: &Place| {
-        let entry = call.entry(*place);
-        !entry.is_expired(call.space.now)
+) -> Vec<EntryAddr> {
+    let is_visible = |addr: &EntryAddr| {
+        let entry = call.entry(*addr);
+        !entry.is_expired(call.keyspace.now)
             && pattern.is_none_or(|pattern| glob::matches(pattern, entry.key()))
             && kind.is_none_or(|kind| kind.eq_ignore_ascii_case(entry.kind().name().as_bytes()))
     };
-    places.into_iter().filter(is_shown).collect()
+    addrs.into_iter().filter(is_visible).collect()
 }
 
-fn tell_keys(call: &mut Call<'_>, places: &[Place]) {
-    call.reply.array(places.len());
-    places
+fn reply_keys(call: &mut Call<'_>, addrs: &[EntryAddr]) {
+    call.reply.array(addrs.len());
+    addrs
         .iter()
-        .for_each(|place| call.reply.bulk(call.space.entry(*place).key()));
+        .for_each(|addr| call.reply.bulk(call.keyspace.entry(*addr).key()));
 }
 
 pub(super) fn keys(call: &mut Call<'_>) -> Done {
-    let (places, _) = call
-        .space
-        .walk(call.session.database, Cursor::default(), usize::MAX);
-    let shown = shown(call, places, Some(call.word(1)), None);
-    tell_keys(call, &shown);
+    let (addrs, _) = call
+        .keyspace
+        .scan(call.session.database, Cursor::default(), usize::MAX);
+    let visible = filter_visible(call, addrs, Some(call.arg(1)), None);
+    reply_keys(call, &visible);
     Ok(())
 }
 
@@ -84,29 +84,31 @@ pub(super) struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     /// Parses them, starting at the cursor argument.
-    pub fn read(call: &Call<'a>, first: usize) -> Result<Self, Refusal> {
-        let cursor = std::str::from_utf8(call.word(first))
+    pub fn read(call: &Call<'a>, first: usize) -> Result<Self, CommandError> {
+        let cursor = std::str::from_utf8(call.arg(first))
             .ok()
             .and_then(|text| text.parse().ok());
         let mut scan = Self {
-            cursor: Cursor::from_number(cursor.ok_or(Refusal::Cursor)?),
+            cursor: Cursor::from_number(cursor.ok_or(CommandError::Cursor)?),
             pattern: None,
             count: 10,
             kind: None,
         };
         for at in (first + 1..call.args.len()).step_by(2) {
             if at + 1 == call.args.len() {
-                return Err(Refusal::Syntax);
+                return Err(CommandError::Syntax);
             }
-            if call.says(at, "match") {
-                scan.pattern = Some(call.word(at + 1));
-            } else if call.says(at, "count") {
+            if call.arg_is(at, "match") {
+                scan.pattern = Some(call.arg(at + 1));
+            } else if call.arg_is(at, "count") {
                 let count = usize::try_from(call.integer(at + 1)?).ok();
-                scan.count = count.filter(|count| *count > 0).ok_or(Refusal::Syntax)?;
-            } else if call.says(at, "type") && first == 1 {
-                scan.kind = Some(call.word(at + 1));
+                scan.count = count
+                    .filter(|count| *count > 0)
+                    .ok_or(CommandError::Syntax)?;
+            } else if call.arg_is(at, "type") && first == 1 {
+                scan.kind = Some(call.arg(at + 1));
             } else {
-                return Err(Refusal::Syntax);
+                return Err(CommandError::Syntax);
             }
         }
         Ok(scan)
@@ -115,28 +117,31 @@ impl<'a> Scan<'a> {
 
 pub(super) fn scan(call: &mut Call<'_>) -> Done {
     let scan = Scan::read(call, 1)?;
-    let (places, next) = call
-        .space
-        .walk(call.session.database, scan.cursor, scan.count);
-    let shown = shown(call, places, scan.pattern, scan.kind);
+    let (addrs, next) = call
+        .keyspace
+        .scan(call.session.database, scan.cursor, scan.count);
+    let visible = filter_visible(call, addrs, scan.pattern, scan.kind);
     call.reply.array(2);
     call.reply.text(next.map_or(0, Cursor::number));
-    tell_keys(call, &shown);
+    reply_keys(call, &visible);
     Ok(())
 }
 
 pub(super) fn randomkey(call: &mut Call<'_>) -> Done {
     // Skip expired keys. If only those turn up, reply null.
     for _ in 0..100 {
-        let Some(place) = call.space.any(call.session.database, call.random) else {
+        let Some(addr) = call
+            .keyspace
+            .random_entry(call.session.database, call.random)
+        else {
             break;
         };
-        if !call.entry(place).is_expired(call.space.now) {
-            call.reply.bulk(call.space.entry(place).key());
+        if !call.entry(addr).is_expired(call.keyspace.now) {
+            call.reply.bulk(call.keyspace.entry(addr).key());
             return Ok(());
         }
-        if !call.space.follows {
-            call.space.delete(place);
+        if !call.keyspace.is_replica {
+            call.keyspace.delete(addr);
         }
     }
     call.reply.null();
@@ -144,22 +149,22 @@ pub(super) fn randomkey(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn dbsize(call: &mut Call<'_>) -> Done {
-    let length = call.space.len(call.session.database);
+    let length = call.keyspace.len(call.session.database);
     call.reply.integer(length as i64);
     Ok(())
 }
 
 /// Puts a copy of an entry under another key.
-fn copy_to(call: &mut Call<'_>, from: Place, database: u8, name: &[u8]) -> Done {
+fn copy_to(call: &mut Call<'_>, from: EntryAddr, database: u8, name: &[u8]) -> Done {
     let entry = call.entry(from);
-    let layout = crate::memory::Layout {
+    let layout = crate::memory::EntryLayout {
         database,
         key: name.len(),
         ..entry.layout()
     };
     let value = entry.value().to_vec();
-    let key = call.space.key(database, name);
-    call.space
+    let key = call.keyspace.key(database, name);
+    call.keyspace
         .put(&key, layout, |to| to.copy_from_slice(&value))?;
     Ok(())
 }
@@ -167,12 +172,12 @@ fn copy_to(call: &mut Call<'_>, from: Place, database: u8, name: &[u8]) -> Done 
 /// RENAME and RENAMENX.
 pub(super) fn rename(call: &mut Call<'_>) -> Done {
     let (old, new) = (call.key(1), call.key(2));
-    let found = call.space.look(&old).ok_or(Refusal::NoSuchKey)?;
-    let is_kept = call.command.name == "renamenx" && call.space.look(&new).is_some();
+    let found = call.keyspace.lookup(&old).ok_or(CommandError::NoSuchKey)?;
+    let is_kept = call.command.name == "renamenx" && call.keyspace.lookup(&new).is_some();
     if !is_kept && old.name != new.name {
         copy_to(call, found, new.database, new.name)?;
-        if let Some(place) = call.space.look(&old) {
-            call.space.delete(place);
+        if let Some(addr) = call.keyspace.lookup(&old) {
+            call.keyspace.delete(addr);
         }
     }
     match call.command.name {
@@ -182,39 +187,39 @@ pub(super) fn rename(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-fn database(call: &Call<'_>, at: usize) -> Result<u8, Refusal> {
-    let number = integer(call.word(at)).ok_or(Refusal::NotInteger)?;
+fn database(call: &Call<'_>, at: usize) -> Result<u8, CommandError> {
+    let number = integer(call.arg(at)).ok_or(CommandError::NotInteger)?;
     let number = u8::try_from(number)
         .ok()
         .filter(|number| *number < DATABASES);
     number
         .filter(|number| *number == 0 || !call.in_cluster)
-        .ok_or(Refusal::Database)
+        .ok_or(CommandError::Database)
 }
 
 pub(super) fn copy(call: &mut Call<'_>) -> Done {
-    let (from, name) = (call.key(1), call.word(2));
+    let (from, name) = (call.key(1), call.arg(2));
     let (mut to, mut replaces) = (from.database, false);
     let mut at = 3;
     while at < call.args.len() {
-        if call.says(at, "replace") {
+        if call.arg_is(at, "replace") {
             replaces = true;
-        } else if call.says(at, "db") && at + 1 < call.args.len() {
+        } else if call.arg_is(at, "db") && at + 1 < call.args.len() {
             at += 1;
             to = database(call, at)?;
         } else {
-            return Err(Refusal::Syntax.into());
+            return Err(CommandError::Syntax.into());
         }
         at += 1;
     }
     if to == from.database && from.name == name {
-        return Err(Refusal::SameObject.into());
+        return Err(CommandError::SameObject.into());
     }
-    let target = call.space.key(to, name);
-    let copied = match call.space.look(&from) {
-        Some(_) if !replaces && call.space.look(&target).is_some() => false,
-        Some(place) => {
-            copy_to(call, place, to, name)?;
+    let target = call.keyspace.key(to, name);
+    let copied = match call.keyspace.lookup(&from) {
+        Some(_) if !replaces && call.keyspace.lookup(&target).is_some() => false,
+        Some(addr) => {
+            copy_to(call, addr, to, name)?;
             true
         }
         None => false,
@@ -224,19 +229,19 @@ pub(super) fn copy(call: &mut Call<'_>) -> Done {
 }
 
 /// Moves a key into another database.
-pub(super) fn migrate(call: &mut Call<'_>) -> Done {
+pub(super) fn move_key(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
     let to = database(call, 2)?;
     if to == key.database {
-        return Err(Refusal::SameObject.into());
+        return Err(CommandError::SameObject.into());
     }
-    let target = call.space.key(to, key.name);
-    let found = call.space.look(&key);
-    let found = found.filter(|_| call.space.look(&target).is_none());
-    if let Some(place) = found {
-        copy_to(call, place, to, key.name)?;
-        if let Some(place) = call.space.look(&key) {
-            call.space.delete(place);
+    let target = call.keyspace.key(to, key.name);
+    let found = call.keyspace.lookup(&key);
+    let found = found.filter(|_| call.keyspace.lookup(&target).is_none());
+    if let Some(addr) = found {
+        copy_to(call, addr, to, key.name)?;
+        if let Some(addr) = call.keyspace.lookup(&key) {
+            call.keyspace.delete(addr);
         }
     }
     call.reply.integer(found.is_some().into());
@@ -244,8 +249,8 @@ pub(super) fn migrate(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn select(call: &mut Call<'_>) -> Done {
-    if call.in_cluster && call.word(1) != b"0" {
-        return Err(Refusal::other("SELECT is not allowed in cluster mode").into());
+    if call.in_cluster && call.arg(1) != b"0" {
+        return Err(CommandError::other("SELECT is not allowed in cluster mode").into());
     }
     call.session.database = database(call, 1)?;
     call.reply.ok();
@@ -255,15 +260,15 @@ pub(super) fn select(call: &mut Call<'_>) -> Done {
 /// FLUSHDB and FLUSHALL.
 pub(super) fn flush(call: &mut Call<'_>) -> Done {
     if call.args.len() > 2
-        || call.args.len() == 2 && !call.says(1, "async") && !call.says(1, "sync")
+        || call.args.len() == 2 && !call.arg_is(1, "async") && !call.arg_is(1, "sync")
     {
-        return Err(Refusal::Syntax.into());
+        return Err(CommandError::Syntax.into());
     }
     match call.command.name {
         // Keep the slots that are being imported: this shard does not own them yet.
-        _ if call.in_cluster => call.space.clear_slots(call.served),
-        "flushdb" => call.space.clear(call.session.database),
-        _ => (0..DATABASES).for_each(|database| call.space.clear(database)),
+        _ if call.in_cluster => call.keyspace.clear_slots(call.served),
+        "flushdb" => call.keyspace.clear(call.session.database),
+        _ => (0..DATABASES).for_each(|database| call.keyspace.clear(database)),
     }
     call.reply.ok();
     Ok(())
@@ -289,15 +294,15 @@ fn encoding(kind: Kind, value: &[u8], config: &Config) -> &'static str {
     }
 }
 
-fn untracked(what: &str) -> Refusal {
-    Refusal::other(format!(
+fn untracked(what: &str) -> CommandError {
+    CommandError::other(format!(
         "{what} not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time \
          to adjust."
     ))
 }
 
 pub(super) fn object(call: &mut Call<'_>) -> Done {
-    if call.says(1, "help") && call.args.len() == 2 {
+    if call.arg_is(1, "help") && call.args.len() == 2 {
         return call.help(&[
             "ENCODING <key>",
             "    The encoding that Redis would use for the value.",
@@ -310,32 +315,32 @@ pub(super) fn object(call: &mut Call<'_>) -> Done {
         ]);
     }
     if call.args.len() != 3 {
-        return Err(call.no_subcommand());
+        return Err(call.unknown_subcommand());
     }
-    let found = call.space.look(&call.key(2));
-    let Some(place) = found else {
+    let found = call.keyspace.lookup(&call.key(2));
+    let Some(addr) = found else {
         call.reply.null();
         return Ok(());
     };
-    let entry = call.space.entry(place);
-    if call.says(1, "encoding") {
+    let entry = call.keyspace.entry(addr);
+    if call.arg_is(1, "encoding") {
         call.reply
             .bulk(encoding(entry.kind(), entry.value(), call.config).as_bytes());
-    } else if call.says(1, "refcount") {
+    } else if call.arg_is(1, "refcount") {
         call.reply.integer(1);
-    } else if call.says(1, "freq") {
-        let uses = call.space.uses(place).ok_or_else(|| {
+    } else if call.arg_is(1, "freq") {
+        let uses = call.keyspace.frequency(addr).ok_or_else(|| {
             untracked("An LFU maxmemory policy is not selected, access frequency")
         })?;
         call.reply.integer(uses as i64);
-    } else if call.says(1, "idletime") {
-        if call.space.uses(place).is_some() {
+    } else if call.arg_is(1, "idletime") {
+        if call.keyspace.frequency(addr).is_some() {
             return Err(untracked("An LFU maxmemory policy is selected, idle time").into());
         }
-        let seconds = call.space.idle(place) / 1000;
+        let seconds = call.keyspace.idle_time(addr) / 1000;
         call.reply.integer(seconds as i64);
     } else {
-        return Err(call.no_subcommand());
+        return Err(call.unknown_subcommand());
     }
     Ok(())
 }

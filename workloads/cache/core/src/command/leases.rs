@@ -1,15 +1,15 @@
 //! Quorate's own commands: `LEASE` and `FILL` against cache stampedes, and `HOTKEYS`.
 
 use super::expiry::{self, Unit};
-use super::{Call, Refusal, Stop};
+use super::{Call, CommandError, Stop};
 use crate::Millis;
-use crate::engine::Turn;
+use crate::engine::LeaseResult;
 use crate::memory::Kind;
 
 type Done = Result<(), Stop>;
 
-fn millis(call: &Call<'_>, at: usize) -> Result<Millis, Refusal> {
-    Millis::try_from(call.integer(at)?).map_err(|_| Refusal::NotPositive)
+fn millis(call: &Call<'_>, at: usize) -> Result<Millis, CommandError> {
+    Millis::try_from(call.integer(at)?).map_err(|_| CommandError::NotPositive)
 }
 
 /// `LEASE key milliseconds [EARLY milliseconds] [COST milliseconds]`
@@ -24,31 +24,31 @@ pub(super) fn lease(call: &mut Call<'_>) -> Done {
     let (mut early, mut cost) = (0, 0);
     for at in (3..call.args.len()).step_by(2) {
         match () {
-            () if at + 1 == call.args.len() => return Err(Refusal::Syntax.into()),
-            () if call.says(at, "early") => early = millis(call, at + 1)?,
-            () if call.says(at, "cost") => cost = millis(call, at + 1)?,
-            () => return Err(Refusal::Syntax.into()),
+            () if at + 1 == call.args.len() => return Err(CommandError::Syntax.into()),
+            () if call.arg_is(at, "early") => early = millis(call, at + 1)?,
+            () if call.arg_is(at, "cost") => cost = millis(call, at + 1)?,
+            () => return Err(CommandError::Syntax.into()),
         }
     }
     let found = call.read(&key, Kind::String)?;
-    let now = call.space.now;
-    let left = found.map_or(Some(0), |place| {
-        call.entry(place).expires().map(|end| end - now)
+    let now = call.keyspace.now;
+    let left = found.map_or(Some(0), |addr| {
+        call.entry(addr).expires().map(|end| end - now)
     });
     // Between 0 and 1, but never 0.
     let chance = 1.0 - call.random.f64();
     let margin = early as f64 - cost as f64 * chance.ln();
-    let is_good = left.is_none_or(|left| left > 0 && left as f64 > margin);
-    let turn = match is_good {
+    let is_fresh = left.is_none_or(|left| left > 0 && left as f64 > margin);
+    let status = match is_fresh {
         true => 0,
-        false => match call.space.leases.ask(&key, now, length)? {
-            Turn::Yours(token) => token as i64,
-            Turn::Others(until) => -((until - now) as i64),
+        false => match call.keyspace.leases.acquire(&key, now, length)? {
+            LeaseResult::Granted(token) => token as i64,
+            LeaseResult::HeldUntil(until) => -((until - now) as i64),
         },
     };
     call.reply.array(2);
-    call.tell(found);
-    call.reply.integer(turn);
+    call.reply_value(found);
+    call.reply.integer(status);
     Ok(())
 }
 
@@ -62,17 +62,17 @@ pub(super) fn fill(call: &mut Call<'_>) -> Done {
     let expires = match call.args.len() {
         4 => None,
         6 => {
-            let unit = Unit::of(&call.word(4).to_ascii_uppercase()).ok_or(Refusal::Syntax)?;
-            Some(expiry::end(call, 5, unit)?)
+            let unit = Unit::of(&call.arg(4).to_ascii_uppercase()).ok_or(CommandError::Syntax)?;
+            Some(expiry::parse_expiry(call, 5, unit)?)
         }
-        _ => return Err(Refusal::Syntax.into()),
+        _ => return Err(CommandError::Syntax.into()),
     };
-    let now = call.space.now;
-    if !call.space.leases.redeem(&key, now, token as u64) {
+    let now = call.keyspace.now;
+    if !call.keyspace.leases.redeem(&key, now, token as u64) {
         call.reply.null();
         return Ok(());
     }
-    call.space.set(&key, call.word(3), expires)?;
+    call.keyspace.set(&key, call.arg(3), expires)?;
     call.reply.ok();
     Ok(())
 }
@@ -81,18 +81,18 @@ pub(super) fn fill(call: &mut Call<'_>) -> Done {
 /// per second.
 pub(super) fn hotkeys(call: &mut Call<'_>) -> Done {
     if call.args.len() > 3 {
-        return Err(Refusal::Syntax.into());
+        return Err(CommandError::Syntax.into());
     }
-    let number = |at: usize, otherwise: u64| match call.args.len() > at {
-        true => u64::try_from(call.integer(at)?).map_err(|_| Refusal::NotPositive),
-        false => Ok(otherwise),
+    let number = |at: usize, fallback: u64| match call.args.len() > at {
+        true => u64::try_from(call.integer(at)?).map_err(|_| CommandError::NotPositive),
+        false => Ok(fallback),
     };
-    let (count, least) = (number(1, 16)? as usize, number(2, 0)?);
+    let (count, min_requests) = (number(1, 16)? as usize, number(2, 0)?);
     let own = call
-        .heat
+        .hot_keys
         .hottest()
         .iter()
-        .filter(|hot| hot.database == call.session.database && hot.requests() >= least);
+        .filter(|hot| hot.database == call.session.database && hot.requests() >= min_requests);
     let hottest: Vec<_> = own.take(count).collect();
     call.reply.array(hottest.len());
     for hot in hottest {

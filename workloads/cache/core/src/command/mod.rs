@@ -2,13 +2,13 @@
 
 mod call;
 mod connection;
+mod error;
 mod expiry;
 mod glob;
 mod hashes;
 mod keys;
 mod leases;
 mod numbers;
-mod refusal;
 mod server;
 mod strings;
 
@@ -21,7 +21,7 @@ use crate::engine::{Engine, transaction};
 
 pub(crate) use call::Call;
 pub use connection::REDIS_VERSION;
-pub(crate) use refusal::{Refusal, Stop};
+pub(crate) use error::{CommandError, Stop};
 
 /// A command's metadata and handler.
 #[derive(Debug)]
@@ -38,17 +38,17 @@ pub struct Command {
     pub group: &'static str,
     /// The one-line summary in `COMMAND DOCS`.
     pub summary: &'static str,
-    pub(crate) by: By,
+    pub(crate) handler: Handler,
 }
 
 /// What executes a command.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum By {
+pub(crate) enum Handler {
     Engine(fn(&mut Call<'_>) -> Result<(), Stop>),
     /// A transaction command, which needs the whole engine to run others.
     Transaction(fn(&mut Engine, &mut Session, Args<'_>, &mut Vec<u8>) -> Result<(), Stop>),
     /// The server, which owns the connections and the cluster state.
-    Shell,
+    Server,
 }
 
 /// A key specification: every `step`th argument from `first` to `last`. A negative `last` counts from the end.
@@ -86,7 +86,7 @@ impl Flags {
     /// It reads entries.
     pub const READ: Self = Self(1 << 1);
     /// It may allocate memory.
-    pub const GROWS: Self = Self(1 << 2);
+    pub const DENY_OOM: Self = Self(1 << 2);
     /// It runs in constant time.
     pub const FAST: Self = Self(1 << 3);
     /// It is allowed before authentication.
@@ -94,7 +94,7 @@ impl Flags {
     /// It is not allowed in a transaction.
     pub const NO_MULTI: Self = Self(1 << 5);
     /// It runs immediately in a transaction.
-    pub const AT_ONCE: Self = Self(1 << 6);
+    pub const NOT_QUEUED: Self = Self(1 << 6);
     /// It runs what was queued.
     pub(crate) const RUNS_QUEUE: Self = Self(1 << 7);
 
@@ -112,7 +112,7 @@ impl Flags {
 
 impl Command {
     /// Whether the arity allows this many arguments.
-    pub fn takes(&self, words: usize) -> bool {
+    pub fn accepts_arity(&self, words: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
         if self.arity < 0 {
             words >= arity
@@ -127,8 +127,8 @@ impl Command {
     }
 
     /// Whether the server executes it instead of the engine.
-    pub fn is_shell(&self) -> bool {
-        matches!(self.by, By::Shell)
+    pub fn is_handled_by_server(&self) -> bool {
+        matches!(self.handler, Handler::Server)
     }
 
     /// The keys of a request.
@@ -157,11 +157,11 @@ pub fn all() -> &'static [Command] {
 
 /// Finds a command by name, case-insensitively.
 pub fn find(name: &[u8]) -> Option<&'static Command> {
-    let code = code(name)?;
-    let mut at = place(code);
+    let packed = pack_name(name)?;
+    let mut at = bucket_of(packed);
     loop {
         let (known, command) = NAMES[at % NAMES.len()]?;
-        if known == code {
+        if known == packed {
             return Some(&COMMANDS[usize::from(command)]);
         }
         at += 1;
@@ -169,16 +169,16 @@ pub fn find(name: &[u8]) -> Option<&'static Command> {
 }
 
 /// Packs a name into an integer for fast comparison. No command name is longer than 16 bytes.
-fn code(name: &[u8]) -> Option<u128> {
+fn pack_name(name: &[u8]) -> Option<u128> {
     if name.len() > 16 {
         return None;
     }
     let bytes = name.iter().map(u8::to_ascii_lowercase);
-    Some(bytes.fold(0, |code, byte| code << 8 | u128::from(byte)))
+    Some(bytes.fold(0, |packed, byte| packed << 8 | u128::from(byte)))
 }
 
-fn place(code: u128) -> usize {
-    let folded = (code as u64) ^ ((code >> 64) as u64).rotate_left(7);
+fn bucket_of(packed: u128) -> usize {
+    let folded = (packed as u64) ^ ((packed >> 64) as u64).rotate_left(7);
     (folded.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 55) as usize
 }
 
@@ -186,10 +186,10 @@ fn place(code: u128) -> usize {
 static NAMES: LazyLock<[Option<(u128, u8)>; 512]> = LazyLock::new(|| {
     let mut names = [None; 512];
     for (number, command) in COMMANDS.iter().enumerate() {
-        let Some(code) = code(command.name.as_bytes()) else {
+        let Some(code) = pack_name(command.name.as_bytes()) else {
             continue;
         };
-        let mut at = place(code);
+        let mut at = bucket_of(code);
         while names[at % 512].is_some() {
             at += 1;
         }
@@ -214,11 +214,11 @@ const fn engine(
         keys,
         group,
         summary,
-        by: By::Engine(run),
+        handler: Handler::Engine(run),
     }
 }
 
-const fn shell(
+const fn server_command(
     name: &'static str,
     arity: i8,
     group: &'static str,
@@ -231,7 +231,7 @@ const fn shell(
         keys: Keys::NONE,
         group,
         summary,
-        by: By::Shell,
+        handler: Handler::Server,
     }
 }
 
@@ -243,7 +243,7 @@ const fn transaction(
     summary: &'static str,
     run: fn(&mut Engine, &mut Session, Args<'_>, &mut Vec<u8>) -> Result<(), Stop>,
 ) -> Command {
-    let flags = flags.and(Flags::AT_ONCE);
+    let flags = flags.and(Flags::NOT_QUEUED);
     Command {
         name,
         arity,
@@ -251,7 +251,7 @@ const fn transaction(
         keys,
         group: "transactions",
         summary,
-        by: By::Transaction(run),
+        handler: Handler::Transaction(run),
     }
 }
 
@@ -259,20 +259,20 @@ const READ: Flags = Flags::READ;
 const READ_FAST: Flags = Flags::READ.and(Flags::FAST);
 const WRITE: Flags = Flags::WRITE;
 const WRITE_FAST: Flags = Flags::WRITE.and(Flags::FAST);
-const GROW: Flags = Flags::WRITE.and(Flags::GROWS);
+const GROW: Flags = Flags::WRITE.and(Flags::DENY_OOM);
 const GROW_FAST: Flags = GROW.and(Flags::FAST);
 const ADMIN: Flags = Flags::NONE;
-const GREET: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::NO_MULTI);
-const RESET: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::AT_ONCE);
+const HANDSHAKE: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::NO_MULTI);
+const RESET: Flags = Flags::FAST.and(Flags::NO_AUTH).and(Flags::NOT_QUEUED);
 const EXEC: Flags = Flags::NONE.and(Flags::RUNS_QUEUE);
 
 #[rustfmt::skip]
 static COMMANDS: [Command; 95] = [
     engine("append", 3, GROW_FAST, Keys::ONE, "string", "Appends to a string", strings::append),
-    shell("asking", 1, "cluster", "Lets the next request use an importing slot"),
-    engine("auth", -2, GREET, Keys::NONE, "connection", "Authenticates the connection", connection::auth),
+    server_command("asking", 1, "cluster", "Lets the next request use an importing slot"),
+    engine("auth", -2, HANDSHAKE, Keys::NONE, "connection", "Authenticates the connection", connection::auth),
     engine("client", -2, ADMIN, Keys::NONE, "connection", "Inspects or configures connections", connection::client),
-    shell("cluster", -2, "cluster", "Returns the cluster's state and slot map"),
+    server_command("cluster", -2, "cluster", "Returns the cluster's state and slot map"),
     engine("command", -1, ADMIN, Keys::NONE, "server", "Describes the supported commands", server::command),
     engine("config", -2, ADMIN, Keys::NONE, "server", "Gets or sets parameters", server::config),
     engine("copy", -3, GROW, Keys::TWO, "generic", "Copies a key's value to another key", keys::copy),
@@ -298,7 +298,7 @@ static COMMANDS: [Command; 95] = [
     engine("getrange", 4, READ, Keys::ONE, "string", "Returns a substring", strings::getrange),
     engine("getset", 3, GROW_FAST, Keys::ONE, "string", "Sets a string and returns the old one", strings::getset),
     engine("hdel", -3, WRITE_FAST, Keys::ONE, "hash", "Deletes fields", hashes::hdel),
-    engine("hello", -1, GREET, Keys::NONE, "connection", "Chooses the protocol", connection::hello),
+    engine("hello", -1, HANDSHAKE, Keys::NONE, "connection", "Chooses the protocol", connection::hello),
     engine("hexists", 3, READ_FAST, Keys::ONE, "hash", "Checks whether a field exists", hashes::hstrlen),
     engine("hget", 3, READ_FAST, Keys::ONE, "hash", "Returns a field", hashes::hget),
     engine("hgetall", 2, READ, Keys::ONE, "hash", "Returns all fields with their values", hashes::hgetall),
@@ -318,12 +318,12 @@ static COMMANDS: [Command; 95] = [
     engine("incr", 2, GROW_FAST, Keys::ONE, "string", "Adds one", numbers::incr),
     engine("incrby", 3, GROW_FAST, Keys::ONE, "string", "Adds a number", numbers::incr),
     engine("incrbyfloat", 3, GROW_FAST, Keys::ONE, "string", "Adds a float", numbers::incrbyfloat),
-    shell("info", -1, "server", "Returns server statistics"),
+    server_command("info", -1, "server", "Returns server statistics"),
     engine("keys", 2, READ, Keys::NONE, "generic", "Returns all keys that match a pattern", keys::keys),
     engine("lease", -3, WRITE_FAST, Keys::ONE, "string", "Returns a string, or a lease to fetch it", leases::lease),
     engine("memory", -2, READ, Keys::SECOND, "server", "Returns a key's memory usage", server::memory),
     engine("mget", -2, READ_FAST, Keys::ALL, "string", "Returns several strings", strings::mget),
-    engine("move", 3, WRITE_FAST, Keys::ONE, "generic", "Moves a key to another database", keys::migrate),
+    engine("move", 3, WRITE_FAST, Keys::ONE, "generic", "Moves a key to another database", keys::move_key),
     engine("mset", -3, GROW, Keys::PAIRS, "string", "Sets several strings", strings::mset),
     engine("msetnx", -3, GROW, Keys::PAIRS, "string", "Sets several strings if none of the keys exists", strings::mset),
     transaction("multi", 1, Flags::FAST, Keys::NONE, "Starts a transaction", transaction::multi),
@@ -335,15 +335,15 @@ static COMMANDS: [Command; 95] = [
     engine("ping", -1, Flags::FAST, Keys::NONE, "connection", "Tests the connection", connection::ping),
     engine("psetex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in milliseconds", strings::setex),
     engine("pttl", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's TTL in milliseconds", expiry::ttl),
-    engine("quit", -1, GREET, Keys::NONE, "connection", "Closes the connection", connection::quit),
+    engine("quit", -1, HANDSHAKE, Keys::NONE, "connection", "Closes the connection", connection::quit),
     engine("randomkey", 1, READ, Keys::NONE, "generic", "Returns a random key", keys::randomkey),
-    shell("readonly", 1, "cluster", "Lets this connection read from replicas"),
-    shell("readwrite", 1, "cluster", "Ends READONLY"),
+    server_command("readonly", 1, "cluster", "Lets this connection read from replicas"),
+    server_command("readwrite", 1, "cluster", "Ends READONLY"),
     engine("rename", 3, GROW, Keys::TWO, "generic", "Renames a key", keys::rename),
     engine("renamenx", 3, GROW_FAST, Keys::TWO, "generic", "Renames a key if the new name is free", keys::rename),
-    shell("replicaof", 3, "server", "Refused: the controller assigns replicas"),
+    server_command("replicaof", 3, "server", "Refused: the controller assigns replicas"),
     engine("reset", 1, RESET, Keys::NONE, "connection", "Resets the connection's state", connection::reset),
-    shell("role", 1, "server", "Returns the replication role"),
+    server_command("role", 1, "server", "Returns the replication role"),
     engine("scan", -2, READ, Keys::NONE, "generic", "Iterates over all keys", keys::scan),
     engine("select", 2, Flags::FAST, Keys::NONE, "connection", "Chooses a database", keys::select),
     engine("set", -3, GROW, Keys::ONE, "string", "Sets a string", strings::set),
@@ -351,7 +351,7 @@ static COMMANDS: [Command; 95] = [
     engine("setex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in seconds", strings::setex),
     engine("setnx", 3, GROW_FAST, Keys::ONE, "string", "Sets a string if the key does not exist", strings::setnx),
     engine("setrange", 4, GROW, Keys::ONE, "string", "Overwrites part of a string", strings::setrange),
-    shell("shutdown", -1, "server", "Refused: the operator stops servers"),
+    server_command("shutdown", -1, "server", "Refused: the operator stops servers"),
     engine("slowlog", -2, ADMIN, Keys::NONE, "server", "Reads or resets the slow log", server::slowlog),
     engine("strlen", 2, READ_FAST, Keys::ONE, "string", "Returns the length of a string", strings::strlen),
     engine("substr", 4, READ, Keys::ONE, "string", "Returns a substring", strings::getrange),
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_found_where_a_command_has_them() {
+    fn key_specs_select_the_keys() {
         let keys = |words: &[&str]| {
             let request = Request::of(words);
             let command = find(words[0].as_bytes()).unwrap();

@@ -2,7 +2,7 @@
 
 use quorate_resp::{Decimal, integer};
 
-use super::{Call, Refusal, Stop};
+use super::{Call, CommandError, Stop};
 use crate::memory::Kind;
 
 type Done = Result<(), Stop>;
@@ -15,24 +15,25 @@ pub(super) fn incr(call: &mut Call<'_>) -> Done {
     };
     let is_down = call.command.name.starts_with("decr");
     if is_down && by == i64::MIN {
-        return Err(Refusal::other("decrement would overflow").into());
+        return Err(CommandError::other("decrement would overflow").into());
     }
     let by = if is_down { -by } else { by };
     let key = call.key(1);
-    let found = call.look(&key, Kind::String)?;
+    let found = call.lookup(&key, Kind::String)?;
     let old = match found {
-        Some(place) => integer(call.entry(place).value()).ok_or(Refusal::NotInteger)?,
+        Some(addr) => integer(call.entry(addr).value()).ok_or(CommandError::NotInteger)?,
         None => 0,
     };
-    let new = old.checked_add(by).ok_or(Refusal::Overflow)?;
+    let new = old.checked_add(by).ok_or(CommandError::Overflow)?;
     let digits = Decimal::of(new);
     match found {
-        Some(place) => {
-            let length = call.entry(place).value().len();
-            call.space.splice(&key, place, 0..length, digits.bytes())?;
+        Some(addr) => {
+            let length = call.entry(addr).value().len();
+            call.keyspace
+                .splice(&key, addr, 0..length, digits.bytes())?;
         }
         None => {
-            call.space.set(&key, digits.bytes(), None)?;
+            call.keyspace.set(&key, digits.bytes(), None)?;
         }
     }
     call.reply.integer(new);
@@ -41,11 +42,11 @@ pub(super) fn incr(call: &mut Call<'_>) -> Done {
 
 pub(super) fn incrbyfloat(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
-    let found = call.look(&key, Kind::String)?;
-    let old = found.map_or(&b"0"[..], |place| call.space.entry(place).value());
-    let new = sum(old, call.word(2), Refusal::NotFloat)?;
-    let expires = found.and_then(|place| call.entry(place).expires());
-    call.space.set(&key, new.as_bytes(), expires)?;
+    let found = call.lookup(&key, Kind::String)?;
+    let old = found.map_or(&b"0"[..], |addr| call.keyspace.entry(addr).value());
+    let new = sum(old, call.arg(2), CommandError::NotFloat)?;
+    let expires = found.and_then(|addr| call.entry(addr).expires());
+    call.keyspace.set(&key, new.as_bytes(), expires)?;
     call.reply.bulk(new.as_bytes());
     Ok(())
 }
@@ -55,10 +56,10 @@ const DIGITS: u32 = 17;
 
 /// Adds two floats and formats the sum as Redis does. It uses fixed point where the digits fit, so 0.1 + 0.2 is 0.3, as with
 /// Redis's `long double`.
-pub(super) fn sum(old: &[u8], by: &[u8], fault: Refusal) -> Result<String, Refusal> {
+pub(super) fn sum(old: &[u8], by: &[u8], error: CommandError) -> Result<String, CommandError> {
     let (old_float, by_float) = (
-        float(old).ok_or(fault)?,
-        float(by).ok_or(Refusal::NotFloat)?,
+        float(old).ok_or(error)?,
+        float(by).ok_or(CommandError::NotFloat)?,
     );
     if let (Some(old), Some(by)) = (fixed(old), fixed(by))
         && let Some(sum) = old.checked_add(by)
@@ -68,7 +69,7 @@ pub(super) fn sum(old: &[u8], by: &[u8], fault: Refusal) -> Result<String, Refus
     let sum = old_float + by_float;
     match sum.is_finite() {
         true => Ok(format!("{sum}")),
-        false => Err(Refusal::NotFinite),
+        false => Err(CommandError::NotFinite),
     }
 }
 
@@ -132,15 +133,15 @@ mod tests {
         ];
         for (old, by, expected) in cases {
             assert_eq!(
-                sum(old.as_bytes(), by.as_bytes(), Refusal::NotFloat).as_deref(),
+                sum(old.as_bytes(), by.as_bytes(), CommandError::NotFloat).as_deref(),
                 Ok(expected)
             );
         }
         let refused = |old: &str, by: &str| {
-            sum(old.as_bytes(), by.as_bytes(), Refusal::HashNotFloat).unwrap_err()
+            sum(old.as_bytes(), by.as_bytes(), CommandError::HashNotFloat).unwrap_err()
         };
-        assert_eq!(refused("a", "1"), Refusal::HashNotFloat);
-        assert_eq!(refused("1", " 1"), Refusal::NotFloat);
-        assert_eq!(refused("1", "+inf"), Refusal::NotFinite);
+        assert_eq!(refused("a", "1"), CommandError::HashNotFloat);
+        assert_eq!(refused("1", " 1"), CommandError::NotFloat);
+        assert_eq!(refused("1", "+inf"), CommandError::NotFinite);
     }
 }

@@ -2,7 +2,7 @@
 
 use quorate_resp::Reply;
 
-use super::{Call, Command, Flags, Keys, Refusal, Stop, all, find, glob};
+use super::{Call, Command, CommandError, Flags, Keys, Stop, all, find, glob};
 use crate::engine::{ConfigError, MAX_CLIENTS};
 use crate::eviction::Eviction;
 
@@ -16,7 +16,7 @@ pub(super) fn command(call: &mut Call<'_>) -> Done {
             .for_each(|command| describe(command, &mut call.reply));
         return Ok(());
     }
-    let word = call.word(1).to_ascii_lowercase();
+    let word = call.arg(1).to_ascii_lowercase();
     let names = call.args.from(2);
     match &word[..] {
         b"count" if names.is_empty() => call.reply.integer(all().len() as i64),
@@ -52,7 +52,7 @@ pub(super) fn command(call: &mut Call<'_>) -> Done {
                 .for_each(|command| document(command, &mut call.reply));
         }
         b"getkeys" if !names.is_empty() => get_keys(call)?,
-        _ => return Err(call.no_subcommand()),
+        _ => return Err(call.unknown_subcommand()),
     }
     Ok(())
 }
@@ -87,12 +87,14 @@ fn document(command: &Command, reply: &mut Reply<'_>) {
 
 fn get_keys(call: &mut Call<'_>) -> Done {
     let asked = call.args.from(2);
-    let command = find(call.word(2)).ok_or(Refusal::other("Invalid command specified"))?;
+    let command = find(call.arg(2)).ok_or(CommandError::other("Invalid command specified"))?;
     if command.keys == Keys::NONE {
-        return Err(Refusal::other("The command has no key arguments").into());
+        return Err(CommandError::other("The command has no key arguments").into());
     }
-    if !command.takes(asked.len()) {
-        return Err(Refusal::other("Invalid number of arguments specified for command").into());
+    if !command.accepts_arity(asked.len()) {
+        return Err(
+            CommandError::other("Invalid number of arguments specified for command").into(),
+        );
     }
     call.reply.array(command.keys(asked).count());
     command.keys(asked).for_each(|key| call.reply.bulk(key));
@@ -100,27 +102,27 @@ fn get_keys(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn config(call: &mut Call<'_>) -> Done {
-    let word = call.word(1).to_ascii_lowercase();
+    let word = call.arg(1).to_ascii_lowercase();
     match (&word[..], call.args.len()) {
         (b"get", 3..) => get_config(call),
         (b"set", 4..) if call.args.len().is_multiple_of(2) => set_config(call)?,
-        (b"get" | b"set", _) => return Err(Refusal::Arity(call.command.name).into()),
+        (b"get" | b"set", _) => return Err(CommandError::Arity(call.command.name).into()),
         (b"resetstat", 2) => {
-            call.space.statistics = Default::default();
+            call.keyspace.statistics = Default::default();
             call.reply.ok();
         }
         (b"rewrite", 2) => {
-            return Err(Refusal::other("The server is running without a config file").into());
+            return Err(CommandError::other("The server is running without a config file").into());
         }
-        _ => return Err(call.no_subcommand()),
+        _ => return Err(call.unknown_subcommand()),
     }
     Ok(())
 }
 
 fn get_config(call: &mut Call<'_>) {
     let own = [
-        ("maxmemory", call.space.ledger().budget.to_string()),
-        ("maxmemory-policy", call.space.eviction().to_string()),
+        ("maxmemory", call.keyspace.memory_usage().budget.to_string()),
+        ("maxmemory-policy", call.keyspace.eviction().to_string()),
     ];
     let kept = call
         .config
@@ -146,20 +148,23 @@ fn get_config(call: &mut Call<'_>) {
 
 fn set_config(call: &mut Call<'_>) -> Done {
     for at in (2..call.args.len()).step_by(2) {
-        let name = String::from_utf8_lossy(call.word(at)).into_owned();
-        let value = String::from_utf8_lossy(call.word(at + 1)).into_owned();
-        let fault = |why: &str| {
-            Refusal::other(format!(
+        let name = String::from_utf8_lossy(call.arg(at)).into_owned();
+        let value = String::from_utf8_lossy(call.arg(at + 1)).into_owned();
+        let config_error = |why: &str| {
+            CommandError::other(format!(
                 "CONFIG SET failed (possibly related to argument '{name}') - {why}"
             ))
         };
         match &name.to_ascii_lowercase()[..] {
             "maxmemory" => {
                 let bytes =
-                    bytes(&value).ok_or_else(|| fault("argument must be a memory value"))?;
+                    bytes(&value).ok_or_else(|| config_error("argument must be a memory value"))?;
                 // In Redis 0 means no limit. Here it means the configured memory.
-                if !call.space.restrain(Some(bytes).filter(|bytes| *bytes > 0)) {
-                    return Err(fault("the cache was given less memory than that").into());
+                if !call
+                    .keyspace
+                    .set_maxmemory(Some(bytes).filter(|bytes| *bytes > 0))
+                {
+                    return Err(config_error("the cache was given less memory than that").into());
                 }
             }
             "maxmemory-policy" => {
@@ -169,23 +174,25 @@ fn set_config(call: &mut Call<'_>) -> Done {
                     "allkeys-lfu" => Ok(Eviction::Lfu),
                     name => name.parse(),
                 };
-                call.space.set_eviction(eviction.map_err(|()| {
-                    fault(&format!(
+                call.keyspace.set_eviction(eviction.map_err(|()| {
+                    config_error(&format!(
                         "argument must be one of: {names}, allkeys-lru, allkeys-lfu"
                     ))
                 })?);
             }
             "hot-key-requests" if value.parse::<u32>().is_err() => {
-                return Err(fault("argument must be a number of requests a second").into());
+                return Err(config_error("argument must be a number of requests a second").into());
             }
             MAX_CLIENTS => {
-                return Err(fault("can't set immutable config: limits.maxClients says it").into());
+                return Err(
+                    config_error("can't set immutable config: limits.maxClients says it").into(),
+                );
             }
             other => match call.config.try_set(other, &value) {
-                Ok(()) => call.slow.heed(call.config),
-                Err(ConfigError::Invalid(reason)) => return Err(fault(&reason).into()),
+                Ok(()) => call.slow_log.configure(call.config),
+                Err(ConfigError::Invalid(reason)) => return Err(config_error(&reason).into()),
                 Err(ConfigError::Unknown) => {
-                    return Err(Refusal::other(format!(
+                    return Err(CommandError::other(format!(
                         "Unknown option or number of arguments for CONFIG SET - '{name}'"
                     ))
                     .into());
@@ -215,25 +222,25 @@ fn bytes(text: &str) -> Option<u64> {
 }
 
 pub(super) fn memory(call: &mut Call<'_>) -> Done {
-    if call.says(1, "help") {
+    if call.arg_is(1, "help") {
         return call.help(&[
             "USAGE <key> [SAMPLES <count>]",
             "    The memory used by a key and its value, in bytes.",
         ]);
     }
-    if !call.says(1, "usage") || call.args.len() < 3 {
-        return Err(call.no_subcommand());
+    if !call.arg_is(1, "usage") || call.args.len() < 3 {
+        return Err(call.unknown_subcommand());
     }
     match call.args.len() {
         3 => {}
-        5 if call.says(3, "samples") => {
+        5 if call.arg_is(3, "samples") => {
             call.integer(4)?;
         }
-        _ => return Err(Refusal::Syntax.into()),
+        _ => return Err(CommandError::Syntax.into()),
     }
-    match call.space.look(&call.key(2)) {
-        Some(place) => {
-            let bytes = call.space.bytes(place);
+    match call.keyspace.lookup(&call.key(2)) {
+        Some(addr) => {
+            let bytes = call.keyspace.bytes(addr);
             call.reply.integer(bytes as i64);
         }
         None => call.reply.null(),
@@ -242,25 +249,27 @@ pub(super) fn memory(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn slowlog(call: &mut Call<'_>) -> Done {
-    let word = call.word(1).to_ascii_lowercase();
+    let word = call.arg(1).to_ascii_lowercase();
     match (&word[..], call.args.len()) {
-        (b"len", 2) => call.reply.integer(call.slow.len() as i64),
+        (b"len", 2) => call.reply.integer(call.slow_log.len() as i64),
         (b"reset", 2) => {
-            call.slow.clear();
+            call.slow_log.clear();
             call.reply.ok();
         }
-        (b"get", 2) => call.slow.tell(10, &mut call.reply),
+        (b"get", 2) => call.slow_log.write_reply(10, &mut call.reply),
         (b"get", 3) => {
             let count = call.integer(2)?;
             if count < -1 {
-                return Err(Refusal::other("count should be greater than or equal to -1").into());
+                return Err(
+                    CommandError::other("count should be greater than or equal to -1").into(),
+                );
             }
-            call.slow.tell(
+            call.slow_log.write_reply(
                 usize::try_from(count).unwrap_or(usize::MAX),
                 &mut call.reply,
             );
         }
-        _ => return Err(call.no_subcommand()),
+        _ => return Err(call.unknown_subcommand()),
     }
     Ok(())
 }
@@ -268,17 +277,17 @@ pub(super) fn slowlog(call: &mut Call<'_>) -> Done {
 /// Functions are not supported. LIST and FLUSH succeed because clients and test suites call them at startup.
 pub(super) fn function(call: &mut Call<'_>) -> Done {
     match () {
-        () if call.says(1, "flush") => call.reply.ok(),
-        () if call.says(1, "list") => call.reply.array(0),
-        () => return Err(call.no_subcommand()),
+        () if call.arg_is(1, "flush") => call.reply.ok(),
+        () if call.arg_is(1, "list") => call.reply.array(0),
+        () => return Err(call.unknown_subcommand()),
     }
     Ok(())
 }
 
 pub(super) fn time(call: &mut Call<'_>) -> Done {
     call.reply.array(2);
-    call.reply.text(call.space.now / 1000);
-    call.reply.text(call.space.now % 1000 * 1000);
+    call.reply.text(call.keyspace.now / 1000);
+    call.reply.text(call.keyspace.now % 1000 * 1000);
     Ok(())
 }
 
@@ -288,7 +297,7 @@ impl Flags {
         let known = [
             (Self::WRITE, "write"),
             (Self::READ, "readonly"),
-            (Self::GROWS, "denyoom"),
+            (Self::DENY_OOM, "denyoom"),
             (Self::FAST, "fast"),
             (Self::NO_AUTH, "no_auth"),
             (Self::NO_MULTI, "no_multi"),

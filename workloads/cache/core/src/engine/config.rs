@@ -138,7 +138,7 @@ mod tests {
             "slowlog-max-len many",
             "maxmemory-policy noeviction",
         ] {
-            let reply = client.ask(&format!("config set {setting}"));
+            let reply = client.request(&format!("config set {setting}"));
             assert!(reply.starts_with("-ERR CONFIG SET failed"), "{reply}");
         }
         assert_eq!(client.engine.idle_timeout(), None);

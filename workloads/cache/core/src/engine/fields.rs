@@ -7,17 +7,17 @@ use std::ops::Range;
 
 use super::Key;
 use super::index::Hashing;
-use super::space::{Space, Unkept};
+use super::keyspace::{Keyspace, WriteError};
 use super::table::Table;
-use crate::memory::fields::{Field, deleted, fields, fields_from, find, write_name, write_value};
-use crate::memory::{Kind, Layout, Place};
+use crate::memory::fields::{Field, fields, fields_from, find, tombstone, write_name, write_value};
+use crate::memory::{EntryAddr, EntryLayout, Kind};
 
 /// The maximum size of a hash that is searched linearly.
-const SMALL: usize = 4096;
+const MAX_SMALL_HASH_BYTES: usize = 4096;
 
 /// The field offsets of one large hash.
 #[derive(Clone, Debug)]
-pub(super) struct Known {
+pub(super) struct FieldIndex {
     /// The key's identity.
     hash: u64,
     starts: Table<u32>,
@@ -25,7 +25,7 @@ pub(super) struct Known {
     dead: usize,
 }
 
-impl Known {
+impl FieldIndex {
     fn new(hash: u64, value: &[u8], hashing: &Hashing) -> Self {
         let mut starts = Table::default();
         let mut live = 0;
@@ -57,37 +57,37 @@ fn hash_at(value: &[u8], start: u32, hashing: &Hashing) -> u64 {
 /// An LRU cache of field indexes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LargeHashes {
-    known: Vec<Known>,
+    indexes: Vec<FieldIndex>,
     bytes: usize,
 }
 
 /// The capacity of that cache. Few hashes are large, and an index can be rebuilt.
-const HASHES: usize = 64;
+const MAX_INDEXED_HASHES: usize = 64;
 
 impl LargeHashes {
     /// Drops the index of a key whose value has changed.
     #[inline]
-    pub fn forget(&mut self, key: &Key<'_>) {
-        if !self.known.is_empty() {
+    pub fn invalidate(&mut self, key: &Key<'_>) {
+        if !self.indexes.is_empty() {
             self.take(key);
         }
     }
 
-    fn take(&mut self, key: &Key<'_>) -> Option<Known> {
+    fn take(&mut self, key: &Key<'_>) -> Option<FieldIndex> {
         let hash = key.identity();
-        let at = self.known.iter().position(|known| known.hash == hash)?;
-        let known = self.known.remove(at);
-        self.bytes -= known.starts.bytes();
-        Some(known)
+        let at = self.indexes.iter().position(|index| index.hash == hash)?;
+        let index = self.indexes.remove(at);
+        self.bytes -= index.starts.bytes();
+        Some(index)
     }
 
     /// Stores an index, evicting the least recently used one if the cache is full.
-    fn keep(&mut self, known: Known) {
-        if self.known.len() == HASHES {
-            self.bytes -= self.known.remove(0).starts.bytes();
+    fn keep(&mut self, index: FieldIndex) {
+        if self.indexes.len() == MAX_INDEXED_HASHES {
+            self.bytes -= self.indexes.remove(0).starts.bytes();
         }
-        self.bytes += known.starts.bytes();
-        self.known.push(known);
+        self.bytes += index.starts.bytes();
+        self.indexes.push(index);
     }
 
     pub fn clear(&mut self) {
@@ -99,33 +99,33 @@ impl LargeHashes {
     }
 }
 
-impl Space {
+impl Keyspace {
     /// Takes a large hash's index out of the cache, or builds it.
-    fn know(&mut self, key: &Key<'_>, place: Place) -> Known {
-        let value = self.pages.entry(place).value();
-        let known = self.large.take(key);
-        known.unwrap_or_else(|| Known::new(key.identity(), value, &self.index.hashing))
+    fn take_field_index(&mut self, key: &Key<'_>, addr: EntryAddr) -> FieldIndex {
+        let value = self.pages.entry(addr).value();
+        let index = self.large_hashes.take(key);
+        index.unwrap_or_else(|| FieldIndex::new(key.identity(), value, &self.index.hashing))
     }
 
     /// A field of a hash.
-    pub fn field(&mut self, key: &Key<'_>, place: Place, name: &[u8]) -> Option<Field<'_>> {
-        if self.pages.entry(place).value().len() <= SMALL {
-            return find(self.pages.entry(place).value(), name);
+    pub fn field(&mut self, key: &Key<'_>, addr: EntryAddr, name: &[u8]) -> Option<Field<'_>> {
+        if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
+            return find(self.pages.entry(addr).value(), name);
         }
-        let known = self.know(key, place);
-        let found = known.find(self.pages.entry(place).value(), name, &self.index.hashing);
-        self.large.keep(known);
+        let index = self.take_field_index(key, addr);
+        let found = index.find(self.pages.entry(addr).value(), name, &self.index.hashing);
+        self.large_hashes.keep(index);
         found
     }
 
     /// How many fields a hash has.
-    pub fn count_fields(&mut self, key: &Key<'_>, place: Place) -> usize {
-        if self.pages.entry(place).value().len() <= SMALL {
-            return fields(self.pages.entry(place).value()).count();
+    pub fn count_fields(&mut self, key: &Key<'_>, addr: EntryAddr) -> usize {
+        if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
+            return fields(self.pages.entry(addr).value()).count();
         }
-        let known = self.know(key, place);
-        let count = known.starts.len();
-        self.large.keep(known);
+        let index = self.take_field_index(key, addr);
+        let count = index.starts.len();
+        self.large_hashes.keep(index);
         count
     }
 
@@ -134,21 +134,21 @@ impl Space {
     pub fn scan_fields(
         &mut self,
         key: &Key<'_>,
-        place: Place,
+        addr: EntryAddr,
         from: u32,
         wanted: usize,
     ) -> (Vec<u32>, Option<u32>) {
-        if self.pages.entry(place).value().len() <= SMALL {
-            return (self.field_offsets(place), None);
+        if self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES {
+            return (self.field_offsets(addr), None);
         }
-        let known = self.know(key, place);
-        let value = self.pages.entry(place).value();
+        let index = self.take_field_index(key, addr);
+        let value = self.pages.entry(addr).value();
         let hasher = |start: &u32| hash_at(value, *start, &self.index.hashing);
         let (mut starts, mut next) = (Vec::new(), Some(from));
         while let Some(from) = next.filter(|_| starts.len() < wanted) {
-            next = known.starts.scan(from, hasher, &mut starts);
+            next = index.starts.scan(from, hasher, &mut starts);
         }
-        self.large.keep(known);
+        self.large_hashes.keep(index);
         starts.sort_unstable();
         (starts, next)
     }
@@ -157,14 +157,14 @@ impl Space {
     pub fn sample_fields(
         &mut self,
         key: &Key<'_>,
-        place: Place,
+        addr: EntryAddr,
         (count, may_repeat): (usize, bool),
         random: &mut fastrand::Rng,
     ) -> Vec<u32> {
-        let is_small = self.pages.entry(place).value().len() <= SMALL;
+        let is_small = self.pages.entry(addr).value().len() <= MAX_SMALL_HASH_BYTES;
         // Drawing distinct fields one by one is only fast while few draws collide.
-        if is_small || count > self.count_fields(key, place) / 4 {
-            let mut starts = self.field_offsets(place);
+        if is_small || count > self.count_fields(key, addr) / 4 {
+            let mut starts = self.field_offsets(addr);
             if may_repeat {
                 return (0..count)
                     .filter_map(|_| random.choice(&starts).copied())
@@ -174,18 +174,18 @@ impl Space {
             starts.truncate(count);
             return starts;
         }
-        let known = self.know(key, place);
+        let index = self.take_field_index(key, addr);
         let mut seen = BTreeSet::new();
-        let starts = std::iter::from_fn(|| known.starts.random(random))
+        let starts = std::iter::from_fn(|| index.starts.random(random))
             .filter(|start| may_repeat || seen.insert(*start))
             .take(count)
             .collect();
-        self.large.keep(known);
+        self.large_hashes.keep(index);
         starts
     }
 
-    fn field_offsets(&self, place: Place) -> Vec<u32> {
-        let all = fields(self.pages.entry(place).value());
+    fn field_offsets(&self, addr: EntryAddr) -> Vec<u32> {
+        let all = fields(self.pages.entry(addr).value());
         all.map(|field| field.all.start as u32).collect()
     }
 
@@ -193,18 +193,18 @@ impl Space {
     pub fn set_field(
         &mut self,
         key: &Key<'_>,
-        hash: Option<Place>,
+        hash: Option<EntryAddr>,
         name: &[u8],
         value: &[u8],
-    ) -> Result<(bool, Place), Unkept> {
+    ) -> Result<(bool, EntryAddr), WriteError> {
         // The journal repeats the key for each field.
-        self.may_write(|| 0)?;
+        self.check_frame_size(|| 0)?;
         let mut bytes = Vec::with_capacity(name.len() + value.len() + 10);
         write_name(&mut bytes, name);
         let head = bytes.len();
         write_value(&mut bytes, value);
-        let Some(place) = hash else {
-            let layout = Layout {
+        let Some(addr) = hash else {
+            let layout = EntryLayout {
                 kind: Kind::Hash,
                 database: key.database,
                 key: key.name.len(),
@@ -216,101 +216,106 @@ impl Space {
                 self.put(key, layout, |to| to.copy_from_slice(&bytes))?,
             ));
         };
-        let length = self.pages.entry(place).value().len();
+        let length = self.pages.entry(addr).value().len();
         let found = self
-            .field(key, place, name)
+            .field(key, addr, name)
             .map(|field| (field.all, field.tail));
         let replaced = found.as_ref().map_or(0, |(all, _)| all.len());
-        if length <= SMALL {
-            self.may_grow(length, length - replaced + bytes.len())?;
+        if length <= MAX_SMALL_HASH_BYTES {
+            self.check_growth(length, length - replaced + bytes.len())?;
             return match found {
-                Some((_, tail)) => Ok((false, self.splice(key, place, tail, &bytes[head..])?)),
-                None => Ok((true, self.splice(key, place, length..length, &bytes)?)),
+                Some((_, tail)) => Ok((false, self.splice(key, addr, tail, &bytes[head..])?)),
+                None => Ok((true, self.splice(key, addr, length..length, &bytes)?)),
             };
         }
-        let mut known = self.know(key, place);
-        let live = length - known.dead;
-        if let Err(refusal) = self.may_grow(live, live - replaced + bytes.len()) {
-            self.large.keep(known);
-            return Err(refusal);
+        let mut index = self.take_field_index(key, addr);
+        let live = length - index.dead;
+        if let Err(error) = self.check_growth(live, live - replaced + bytes.len()) {
+            self.large_hashes.keep(index);
+            return Err(error);
         }
-        let place = match &found {
+        let addr = match &found {
             Some((_, tail)) if tail.len() == bytes.len() - head => {
-                self.splice(key, place, tail.clone(), &bytes[head..])?
+                self.splice(key, addr, tail.clone(), &bytes[head..])?
             }
             _ => {
-                let place = match &found {
-                    Some((all, _)) => self.mark_deleted(key, place, &mut known, all)?,
-                    None => place,
+                let addr = match &found {
+                    Some((all, _)) => self.mark_deleted(key, addr, &mut index, all)?,
+                    None => addr,
                 };
-                let place = self.splice(key, place, length..length, &bytes)?;
-                let (hashing, hash) = (&self.index.hashing, self.pages.entry(place).value());
-                known
+                let addr = self.splice(key, addr, length..length, &bytes)?;
+                let (hashing, hash) = (&self.index.hashing, self.pages.entry(addr).value());
+                index
                     .starts
                     .insert(hashing.hash(name), length as u32, |start| {
                         hash_at(hash, *start, hashing)
                     });
-                place
+                addr
             }
         };
-        Ok((found.is_none(), self.tidy(key, place, known)?))
+        Ok((found.is_none(), self.compact_hash(key, addr, index)?))
     }
 
     /// Deletes a field. Returns whether it existed, and the hash's new address. A hash without fields is deleted.
     pub fn delete_field(
         &mut self,
         key: &Key<'_>,
-        place: Place,
+        addr: EntryAddr,
         name: &[u8],
-    ) -> Result<(bool, Option<Place>), Unkept> {
-        self.may_write(|| 0)?;
-        let length = self.pages.entry(place).value().len();
-        let Some(all) = self.field(key, place, name).map(|field| field.all) else {
-            return Ok((false, Some(place)));
+    ) -> Result<(bool, Option<EntryAddr>), WriteError> {
+        self.check_frame_size(|| 0)?;
+        let length = self.pages.entry(addr).value().len();
+        let Some(all) = self.field(key, addr, name).map(|field| field.all) else {
+            return Ok((false, Some(addr)));
         };
-        if self.count_fields(key, place) == 1 {
-            self.delete(place);
+        if self.count_fields(key, addr) == 1 {
+            self.delete(addr);
             return Ok((true, None));
         }
-        let place = if length <= SMALL {
-            self.splice(key, place, all, b"")?
+        let addr = if length <= MAX_SMALL_HASH_BYTES {
+            self.splice(key, addr, all, b"")?
         } else {
-            let mut known = self.know(key, place);
-            let place = self.mark_deleted(key, place, &mut known, &all)?;
-            self.tidy(key, place, known)?
+            let mut index = self.take_field_index(key, addr);
+            let addr = self.mark_deleted(key, addr, &mut index, &all)?;
+            self.compact_hash(key, addr, index)?
         };
-        Ok((true, Some(place)))
+        Ok((true, Some(addr)))
     }
 
     fn mark_deleted(
         &mut self,
         key: &Key<'_>,
-        place: Place,
-        known: &mut Known,
+        addr: EntryAddr,
+        index: &mut FieldIndex,
         all: &Range<usize>,
-    ) -> Result<Place, Unkept> {
-        let value = self.pages.entry(place).value();
+    ) -> Result<EntryAddr, WriteError> {
+        let value = self.pages.entry(addr).value();
         let hasher = |start: &u32| hash_at(value, *start, &self.index.hashing);
         let start = all.start as u32;
-        known.starts.remove(hasher(&start), start, hasher);
-        known.dead += all.len();
-        let mark = deleted(value[all.start]);
-        self.splice(key, place, all.start..all.start + 1, &[mark])
+        index.starts.remove(hasher(&start), start, hasher);
+        index.dead += all.len();
+        let mark = tombstone(value[all.start]);
+        self.splice(key, addr, all.start..all.start + 1, &[mark])
     }
 
     /// Returns the index to the cache, or rewrites the hash if more than half of it is deleted fields.
-    fn tidy(&mut self, key: &Key<'_>, place: Place, known: Known) -> Result<Place, Unkept> {
-        let value = self.pages.entry(place).value();
-        if known.dead <= value.len() / 2 {
-            self.large.keep(known);
-            return Ok(place);
+    fn compact_hash(
+        &mut self,
+        key: &Key<'_>,
+        addr: EntryAddr,
+        index: FieldIndex,
+    ) -> Result<EntryAddr, WriteError> {
+        let value = self.pages.entry(addr).value();
+        if index.dead <= value.len() / 2 {
+            self.large_hashes.keep(index);
+            return Ok(addr);
         }
         let live: Vec<u8> = fields(value)
             .flat_map(|field| &value[field.all])
             .copied()
             .collect();
         let length = value.len();
-        self.splice(key, place, 0..length, &live)
+        self.splice(key, addr, 0..length, &live)
     }
 }
 
@@ -322,7 +327,7 @@ mod tests {
     use super::super::tests::Client;
 
     #[test]
-    fn a_large_hash_is_a_hash_all_the_same() {
+    fn a_large_hash_matches_the_model() {
         let mut client = Client::new(Settings {
             memory: 64 << 20,
             ..Settings::default()
@@ -353,12 +358,12 @@ mod tests {
                     format!(":{}", u8::from(model.remove(&field).is_some())),
                 ),
             };
-            assert_eq!(client.ask(&request), expected, "{request}");
+            assert_eq!(client.request(&request), expected, "{request}");
             if step % 1000 == 0 {
-                assert_eq!(client.ask("hlen h"), format!(":{}", model.len()));
+                assert_eq!(client.request("hlen h"), format!(":{}", model.len()));
             }
         }
-        let all = client.ask("hgetall h");
+        let all = client.request("hgetall h");
         assert_eq!(all.split(' ').count(), 1 + 4 * model.len());
         // DEL must invalidate the index.
         client.check(&[("del h", ":1"), ("hget h f1", "$-1")]);

@@ -6,7 +6,7 @@ use foldhash::SharedSeed;
 use foldhash::fast::FoldHasher;
 
 use super::table::Table;
-use crate::memory::{Pages, Place};
+use crate::memory::{EntryAddr, Pages};
 use crate::slot::{self, SLOTS};
 
 /// The number of databases.
@@ -45,7 +45,7 @@ impl Hashing {
 
     pub fn hash(&self, name: &[u8]) -> u64 {
         #[cfg(test)]
-        super::cost::HASHES.with(|count| count.set(count.get() + 1));
+        super::cost_tests::HASHES.with(|count| count.set(count.get() + 1));
         let mut hasher = FoldHasher::with_seed(0, &self.seed);
         hasher.write(name);
         hasher.finish()
@@ -70,7 +70,7 @@ impl Hashing {
 #[derive(Debug, Default)]
 struct Database {
     /// Empty until the first write to the database.
-    slots: Vec<Table<Place>>,
+    slots: Vec<Table<EntryAddr>>,
     keys: usize,
 }
 
@@ -102,61 +102,61 @@ impl Index {
     }
 
     /// The table of a slot; none if nothing was ever written to the database.
-    pub fn table(&self, database: u8, slot: u16) -> Option<&Table<Place>> {
+    pub fn table(&self, database: u8, slot: u16) -> Option<&Table<EntryAddr>> {
         self.databases[usize::from(database)]
             .slots
             .get(usize::from(slot))
     }
 
     /// Every entry of every database.
-    pub fn places(&self) -> impl Iterator<Item = Place> {
+    pub fn addrs(&self) -> impl Iterator<Item = EntryAddr> {
         let tables = self.databases.iter().flat_map(|database| &database.slots);
         tables.flat_map(Table::iter)
     }
 
     #[inline]
-    pub fn find(&self, pages: &Pages, key: &Key<'_>) -> Option<Place> {
+    pub fn find(&self, pages: &Pages, key: &Key<'_>) -> Option<EntryAddr> {
         let table = self.table(key.database, key.slot)?;
-        table.find(key.hash, |place| pages.entry(*place).key() == key.name)
+        table.find(key.hash, |addr| pages.entry(*addr).key() == key.name)
     }
 
     /// The probable address of a key. Only the hash is compared.
-    pub fn likely(&self, key: &Key<'_>) -> Option<Place> {
+    pub fn find_by_hash(&self, key: &Key<'_>) -> Option<EntryAddr> {
         let table = self.table(key.database, key.slot)?;
         table.find(key.hash, |_| true)
     }
 
     /// Adds a key that is not there.
-    pub fn insert(&mut self, pages: &Pages, key: &Key<'_>, place: Place) {
+    pub fn insert(&mut self, pages: &Pages, key: &Key<'_>, addr: EntryAddr) {
         let database = &mut self.databases[usize::from(key.database)];
         if database.slots.is_empty() {
             database
                 .slots
                 .resize_with(usize::from(SLOTS), Table::default);
-            self.bytes += usize::from(SLOTS) * size_of::<Table<Place>>();
+            self.bytes += usize::from(SLOTS) * size_of::<Table<EntryAddr>>();
         }
         database.keys += 1;
         let table = &mut database.slots[usize::from(key.slot)];
-        let hash = |place: &Place| self.hashing.hash(pages.entry(*place).key());
+        let hash = |addr: &EntryAddr| self.hashing.hash(pages.entry(*addr).key());
         let before = table.bytes();
-        table.insert(key.hash, place, hash);
+        table.insert(key.hash, addr, hash);
         self.bytes = self.bytes + table.bytes() - before;
     }
 
     /// Removes a key.
-    pub fn remove(&mut self, pages: &Pages, key: &Key<'_>, place: Place) {
+    pub fn remove(&mut self, pages: &Pages, key: &Key<'_>, addr: EntryAddr) {
         let database = &mut self.databases[usize::from(key.database)];
         let Some(table) = database.slots.get_mut(usize::from(key.slot)) else {
             return;
         };
-        let hash = |place: &Place| self.hashing.hash(pages.entry(*place).key());
+        let hash = |addr: &EntryAddr| self.hashing.hash(pages.entry(*addr).key());
         let before = table.bytes();
-        database.keys -= usize::from(table.remove(key.hash, place, hash));
+        database.keys -= usize::from(table.remove(key.hash, addr, hash));
         self.bytes = self.bytes + table.bytes() - before;
     }
 
     /// Updates the address of a key's entry.
-    pub fn moved(&mut self, key: &Key<'_>, from: Place, to: Place) {
+    pub fn moved(&mut self, key: &Key<'_>, from: EntryAddr, to: EntryAddr) {
         let database = &mut self.databases[usize::from(key.database)];
         if let Some(table) = database.slots.get_mut(usize::from(key.slot)) {
             table.replace(key.hash, from, to);

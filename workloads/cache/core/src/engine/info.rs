@@ -8,14 +8,14 @@ pub type Section = (&'static str, Vec<(String, String)>);
 impl Engine {
     /// The engine's sections of INFO; the caller adds those of the process, its connections and the cluster.
     pub fn info(&self) -> Vec<Section> {
-        let (ledger, statistics) = (self.ledger(), self.statistics());
+        let (usage, statistics) = (self.memory_usage(), self.statistics());
         let field = |name: &str, value: &dyn ToString| (name.to_owned(), value.to_string());
         let memory = vec![
-            field("used_memory", &ledger.used()),
-            field("used_memory_dataset", &ledger.entries),
-            field("used_memory_overhead", &(ledger.index + ledger.declared)),
-            field("maxmemory", &ledger.budget),
-            field("maxmemory_policy", &self.space.eviction()),
+            field("used_memory", &usage.used()),
+            field("used_memory_dataset", &usage.entries),
+            field("used_memory_overhead", &(usage.index + usage.external)),
+            field("maxmemory", &usage.budget),
+            field("maxmemory_policy", &self.keyspace.eviction()),
             field("mem_allocator", &"libc"),
         ];
         let stats = vec![
@@ -28,7 +28,7 @@ impl Engine {
         ];
         let databases = (0..DATABASES).filter(|database| self.len(*database) > 0);
         let keyspace = databases.map(|database| {
-            let (keys, expires) = (self.len(database), self.space.expiring(database));
+            let (keys, expires) = (self.len(database), self.keyspace.expiring(database));
             (
                 format!("db{database}"),
                 format!("keys={keys},expires={expires},avg_ttl=0"),

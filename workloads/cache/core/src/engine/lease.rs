@@ -5,11 +5,11 @@
 
 use hashbrown::HashTable;
 
-use super::{Key, Settings, Unkept};
+use super::{Key, Settings, WriteError};
 use crate::Millis;
 
 /// One lease is allowed per this many bytes of budget. Leases cannot be evicted, and this caps them at a sixteenth.
-const BUDGET_OF_EACH: u64 = 1024;
+const BUDGET_BYTES_PER_LEASE: u64 = 1024;
 
 #[derive(Clone, Copy, Debug)]
 struct Lease {
@@ -25,16 +25,16 @@ pub(crate) struct Leases {
     held: HashTable<Lease>,
     /// The last token.
     token: u64,
-    most: usize,
+    max_leases: usize,
 }
 
 /// The result of a lease request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum LeaseResult {
     /// The client holds the lease, with this token.
-    Yours(u64),
+    Granted(u64),
     /// Another client holds the lease until this time.
-    Others(Millis),
+    HeldUntil(Millis),
 }
 
 impl Leases {
@@ -43,19 +43,24 @@ impl Leases {
             held: HashTable::new(),
             // A random start makes a previous primary's tokens invalid. It exposes few bits of the seed, which also keys hashes.
             token: settings.seed >> 48 << 32,
-            most: (settings.memory / BUDGET_OF_EACH) as usize,
+            max_leases: (settings.memory / BUDGET_BYTES_PER_LEASE) as usize,
         }
     }
 
     /// Grants a lease on a key unless it is held.
-    pub fn ask(&mut self, key: &Key<'_>, now: Millis, length: Millis) -> Result<Turn, Unkept> {
-        let is_full = self.held.len() >= self.most;
+    pub fn acquire(
+        &mut self,
+        key: &Key<'_>,
+        now: Millis,
+        length: Millis,
+    ) -> Result<LeaseResult, WriteError> {
+        let is_full = self.held.len() >= self.max_leases;
         let hash = key.identity();
         let held = self.held.find_mut(hash, |lease| lease.hash == hash);
         if let Some(held) = &held
             && held.until > now
         {
-            return Ok(Turn::Others(held.until));
+            return Ok(LeaseResult::HeldUntil(held.until));
         }
         self.token += 1;
         let lease = Lease {
@@ -65,12 +70,12 @@ impl Leases {
         };
         match held {
             Some(held) => *held = lease,
-            None if is_full => return Err(Unkept::Full),
+            None if is_full => return Err(WriteError::OutOfMemory),
             None => {
                 self.held.insert_unique(hash, lease, |lease| lease.hash);
             }
         }
-        Ok(Turn::Yours(self.token))
+        Ok(LeaseResult::Granted(self.token))
     }
 
     /// Consumes a token. Returns whether its lease was still valid.
@@ -84,7 +89,7 @@ impl Leases {
 
     /// Drops the lease of a key that was written or deleted, because its holder's value is stale.
     #[inline]
-    pub fn end(&mut self, key: &Key<'_>) {
+    pub fn invalidate(&mut self, key: &Key<'_>) {
         if self.held.is_empty() {
             return;
         }

@@ -1,65 +1,65 @@
 //! The storage engine: executes requests one at a time, each to completion.
 
-#[cfg(test)]
-mod bounds;
+mod access;
+mod apply;
+mod budget;
 mod config;
 #[cfg(test)]
-mod cost;
-mod dump;
+mod cost_tests;
 mod fields;
-mod follow;
-mod heat;
+mod hot_keys;
 mod index;
 mod info;
+mod keyspace;
 mod lease;
 #[cfg(test)]
-mod model;
+mod limit_tests;
+#[cfg(test)]
+mod model_tests;
+mod prefetch;
 mod reply;
-mod room;
 mod route;
-mod scout;
-mod slow;
-mod space;
+mod scan;
+mod slow_log;
+mod snapshot;
 mod table;
 #[cfg(test)]
 mod tests;
 pub(crate) mod transaction;
-mod used;
 mod versions;
-mod walk;
 mod wheel;
 
 use std::net::SocketAddr;
 
 use quorate_resp::{Args, Reply};
 
-use self::reply::Making;
-use crate::change::{Damaged, Journal};
-use crate::command::{self, By, Call, Command, Flags, Refusal, Stop};
+use self::reply::PendingReply;
+use crate::change::{CorruptFrame, Journal};
+use crate::command::{self, Call, Command, CommandError, Flags, Handler, Stop};
 use crate::eviction::Eviction;
-use crate::session::Replies;
+use crate::session::ReplyMode;
 use crate::slot::Slots;
 use crate::{Millis, Session};
 
 pub(crate) use config::{Config, ConfigError, HASH_MAX_ENTRIES, HASH_MAX_VALUE, MAX_CLIENTS};
-pub use dump::Dump;
-pub(crate) use heat::Heat;
-pub use heat::HotKey;
+pub use hot_keys::HotKey;
+pub(crate) use hot_keys::HotKeys;
 pub use index::DATABASES;
 pub(crate) use index::Key;
 pub use info::Section;
-pub(crate) use lease::Turn;
-pub use scout::Scout;
-pub(crate) use slow::SlowLog;
-pub(crate) use space::{LONGEST, Space, Unkept};
+pub(crate) use keyspace::{Keyspace, MAX_VALUE_LEN, WriteError};
+pub(crate) use lease::LeaseResult;
+pub use prefetch::Prefetcher;
+pub(crate) use scan::Cursor;
+pub(crate) use slow_log::SlowLog;
+pub use snapshot::Snapshot;
 pub(crate) use transaction::Watch;
-pub(crate) use walk::Cursor;
 
 /// The tick intervals without and with keys that have an expiry.
-const IDLE: Millis = 500;
-const OFTEN: Millis = 100;
+const IDLE_TICK_INTERVAL: Millis = 500;
+const EXPIRY_TICK_INTERVAL: Millis = 100;
 /// The maximum expiry work per tick, so that requests are not delayed.
-const STEPS: usize = 1000;
+const MAX_EXPIRY_STEPS: usize = 1000;
 
 /// The engine's configuration.
 #[derive(Clone, Debug)]
@@ -96,7 +96,7 @@ impl Default for Settings {
 
 /// The use of the memory budget, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Ledger {
+pub struct MemoryUsage {
     /// The budget (`maxmemory`).
     pub budget: u64,
     /// The entry pages, including free chunks.
@@ -104,13 +104,13 @@ pub struct Ledger {
     /// The key index, eviction metadata and other lookup structures.
     pub index: u64,
     /// Memory outside the engine: the program, connections and the replication backlog.
-    pub declared: u64,
+    pub external: u64,
 }
 
-impl Ledger {
+impl MemoryUsage {
     /// The total in use.
     pub fn used(&self) -> u64 {
-        self.entries + self.index + self.declared
+        self.entries + self.index + self.external
     }
 }
 
@@ -141,12 +141,12 @@ pub enum Outcome {
     /// The command ran, but its reply is too large and was not written. Close the connection.
     Overflow,
     /// The keys' slot is not served here. No reply is written: the caller redirects the client.
-    Elsewhere {
+    Redirect {
         /// The slot.
         slot: u16,
     },
     /// The caller must execute this command. No reply is written.
-    Shell(&'static Command),
+    Server(&'static Command),
     /// The caller must reply with the number of replicas that have the client's writes.
     Wait(Wait),
 }
@@ -163,17 +163,17 @@ pub struct Wait {
 /// The keyspace with its command execution. It does no I/O.
 #[derive(Debug)]
 pub struct Engine {
-    space: Space,
+    keyspace: Keyspace,
     config: Config,
-    slow: SlowLog,
-    heat: Heat,
+    slow_log: SlowLog,
+    hot_keys: HotKeys,
     random: fastrand::Rng,
     jitter_percent: u8,
     password: Option<Vec<u8>>,
     in_cluster: bool,
     served: Slots,
-    longest_reply: usize,
-    making: Making,
+    max_reply_bytes: usize,
+    pending_reply: PendingReply,
 }
 
 impl Engine {
@@ -181,10 +181,10 @@ impl Engine {
     pub fn new(settings: Settings) -> Self {
         let config = Config::default();
         Self {
-            space: Space::new(&settings),
-            slow: SlowLog::new(&config),
+            keyspace: Keyspace::new(&settings),
+            slow_log: SlowLog::new(&config),
             config,
-            heat: Heat::default(),
+            hot_keys: HotKeys::default(),
             random: fastrand::Rng::with_seed(settings.seed),
             jitter_percent: settings.jitter_percent,
             served: if settings.cluster {
@@ -194,8 +194,8 @@ impl Engine {
             },
             in_cluster: settings.cluster,
             password: settings.password,
-            longest_reply: usize::MAX,
-            making: Making::default(),
+            max_reply_bytes: usize::MAX,
+            pending_reply: PendingReply::default(),
         }
     }
 
@@ -210,30 +210,30 @@ impl Engine {
         let Some(name) = args.get(0) else {
             return Outcome::Done;
         };
-        self.space.now = now;
-        self.space.statistics.commands += 1;
+        self.keyspace.now = now;
+        self.keyspace.statistics.commands += 1;
         let start = out.len();
-        let end = start.saturating_add(self.longest_reply);
-        self.making = Making { start, end };
+        let end = start.saturating_add(self.max_reply_bytes);
+        self.pending_reply = PendingReply { start, end };
         let stopped = match self.admit(session, name, args) {
             Ok(command) => self.run(command, session, args, out),
             Err(stop) => Err(stop),
         };
         let outcome = match stopped {
-            Ok(()) if self.making.is_given_up() => {
+            Ok(()) if self.pending_reply.is_abandoned() => {
                 out.truncate(start);
                 Outcome::Overflow
             }
             Ok(()) => Outcome::Done,
-            Err(stop) => self.stopped(stop, session, out, start),
+            Err(stop) => self.handle_stop(stop, session, out, start),
         };
-        self.space.passed();
-        if session.replies != Replies::On {
-            session.replies = match session.replies {
-                Replies::SkipNext => Replies::Skip,
-                Replies::Skip => {
+        self.keyspace.finish_request();
+        if session.reply_mode != ReplyMode::On {
+            session.reply_mode = match session.reply_mode {
+                ReplyMode::SkipNext => ReplyMode::Skip,
+                ReplyMode::Skip => {
                     out.truncate(start);
-                    Replies::On
+                    ReplyMode::On
                 }
                 other => {
                     out.truncate(start);
@@ -244,7 +244,7 @@ impl Engine {
         outcome
     }
 
-    fn stopped(
+    fn handle_stop(
         &mut self,
         stop: Stop,
         session: &mut Session,
@@ -252,15 +252,15 @@ impl Engine {
         start: usize,
     ) -> Outcome {
         match stop {
-            Stop::Refused(refusal) => {
+            Stop::Error(error) => {
                 out.truncate(start);
-                self.space.statistics.errors += 1;
-                Reply::new(out, session.version).error(refusal);
+                self.keyspace.statistics.errors += 1;
+                Reply::new(out, session.version).error(error);
                 Outcome::Done
             }
             Stop::Close => Outcome::Close,
-            Stop::Elsewhere(slot) => Outcome::Elsewhere { slot },
-            Stop::Shell(command) => Outcome::Shell(command),
+            Stop::Redirect(slot) => Outcome::Redirect { slot },
+            Stop::Server(command) => Outcome::Server(command),
             Stop::Wait(wait) => Outcome::Wait(wait),
         }
     }
@@ -273,8 +273,8 @@ impl Engine {
         args: Args<'_>,
     ) -> Result<&'static Command, Stop> {
         let admitted = self.check(session, name, args);
-        if let Err(Stop::Refused(_) | Stop::Elsewhere(_)) = admitted {
-            session.spoil();
+        if let Err(Stop::Error(_) | Stop::Redirect(_)) = admitted {
+            session.abort_transaction();
         }
         admitted
     }
@@ -285,12 +285,15 @@ impl Engine {
         name: &[u8],
         args: Args<'_>,
     ) -> Result<&'static Command, Stop> {
-        let command = command::find(name).ok_or_else(|| Refusal::unknown(args))?;
-        if !command.takes(args.len()) {
-            return Err(Refusal::Arity(command.name).into());
+        let command = command::find(name).ok_or_else(|| CommandError::unknown(args))?;
+        if !command.accepts_arity(args.len()) {
+            return Err(CommandError::Arity(command.name).into());
         }
-        if self.password.is_some() && !session.is_known && !command.flags.has(Flags::NO_AUTH) {
-            return Err(Refusal::NoAuth.into());
+        if self.password.is_some()
+            && !session.is_authenticated
+            && !command.flags.has(Flags::NO_AUTH)
+        {
+            return Err(CommandError::NoAuth.into());
         }
         if self.in_cluster {
             let routed = self.route(session, command, args);
@@ -300,11 +303,11 @@ impl Engine {
             }
             routed?;
         }
-        if self.heat.is_due() {
+        if self.hot_keys.should_sample() {
             let writes = command.is_write();
             for name in command.keys(args) {
-                let hash = self.space.key(session.database, name).hash;
-                self.heat.count(session.database, name, hash, writes);
+                let hash = self.keyspace.key(session.database, name).hash;
+                self.hot_keys.count(session.database, name, hash, writes);
             }
         }
         Ok(command)
@@ -317,14 +320,16 @@ impl Engine {
         args: Args<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
-        if session.transaction.is_some() && !command.flags.has(Flags::AT_ONCE) {
+        if session.transaction.is_some() && !command.flags.has(Flags::NOT_QUEUED) {
             return self.queue(command, session, args, out);
         }
-        match command.by {
-            By::Shell => Err(Stop::Shell(command)),
-            By::Transaction(run) => run(self, session, args, out),
-            By::Engine(run) if command.is_write() => self.write((command, run), session, args, out),
-            By::Engine(run) => self.read((command, run), session, args, out),
+        match command.handler {
+            Handler::Server => Err(Stop::Server(command)),
+            Handler::Transaction(run) => run(self, session, args, out),
+            Handler::Engine(run) if command.is_write() => {
+                self.run_write((command, run), session, args, out)
+            }
+            Handler::Engine(run) => self.run_read((command, run), session, args, out),
         }
     }
 
@@ -338,11 +343,11 @@ impl Engine {
     ) -> Call<'a> {
         Call {
             command,
-            reply: Reply::new(out, session.version).until(end),
-            space: &mut self.space,
+            reply: Reply::new(out, session.version).with_limit(end),
+            keyspace: &mut self.keyspace,
             config: &mut self.config,
-            slow: &mut self.slow,
-            heat: &self.heat,
+            slow_log: &mut self.slow_log,
+            hot_keys: &self.hot_keys,
             random: &mut self.random,
             jitter_percent: self.jitter_percent,
             password: self.password.as_deref(),
@@ -355,81 +360,85 @@ impl Engine {
 
     /// Runs a bounded amount of active expiry. Returns the time of the next tick.
     pub fn tick(&mut self, now: Millis) -> Millis {
-        self.space.now = now;
-        self.heat.turn(now);
-        let is_done = self.space.sweep(STEPS);
-        self.space.journal.close();
+        self.keyspace.now = now;
+        self.hot_keys.rotate_window(now);
+        let is_done = self.keyspace.expire_due(MAX_EXPIRY_STEPS);
+        self.keyspace.journal.end_frame();
         match is_done {
             false => now,
-            true if self.space.expires_any() => now + OFTEN,
-            true => now + IDLE,
+            true if self.keyspace.expires_any() => now + EXPIRY_TICK_INTERVAL,
+            true => now + IDLE_TICK_INTERVAL,
         }
     }
 
     /// The changes since the journal was last cleared.
     pub fn journal(&mut self) -> &mut Journal {
-        &mut self.space.journal
+        &mut self.keyspace.journal
     }
 
     /// Switches replica mode, in which the engine neither expires nor evicts keys itself.
-    pub fn follow(&mut self, yes: bool) {
-        self.space.follows = yes;
-        self.settle();
+    pub fn set_replica(&mut self, is_replica: bool) {
+        self.keyspace.is_replica = is_replica;
+        self.enforce_budget();
     }
 
     /// Applies a replicated frame. It evicts nothing, because the journal is paused and this node's own replicas would miss the
     /// evictions: see [`Engine::enforce_budget`].
-    pub fn apply(&mut self, frame: crate::change::Frame<'_>, now: Millis) -> Result<(), Damaged> {
-        self.space.now = now;
-        let was_on = self.space.journal.pause();
-        let follows = std::mem::replace(&mut self.space.follows, true);
+    pub fn apply(
+        &mut self,
+        frame: crate::change::Frame<'_>,
+        now: Millis,
+    ) -> Result<(), CorruptFrame> {
+        self.keyspace.now = now;
+        let was_enabled = self.keyspace.journal.pause();
+        let was_replica = std::mem::replace(&mut self.keyspace.is_replica, true);
         let applied = frame
             .changes()
-            .try_for_each(|change| self.space.take_over(change?));
-        self.space.follows = follows;
-        self.space.journal.resume(was_on);
+            .try_for_each(|change| self.keyspace.apply_change(change?));
+        self.keyspace.is_replica = was_replica;
+        self.keyspace.journal.resume(was_enabled);
         applied
     }
 
     /// Evicts keys until memory is within the budget. A replica evicts nothing.
-    pub fn settle(&mut self) {
-        self.space.settle();
-        self.space.journal.close();
+    pub fn enforce_budget(&mut self) {
+        self.keyspace.enforce_budget();
+        self.keyspace.journal.end_frame();
     }
 
     /// Sets the served slots. Keys in other slots stay until they are dropped.
-    pub fn serve(&mut self, slots: &Slots) {
+    pub fn set_served_slots(&mut self, slots: &Slots) {
         self.served = slots.clone();
     }
 
     /// Deletes everything in these slots.
     pub fn drop_slots(&mut self, slots: &Slots) {
-        self.space.drop_slots(slots);
-        self.space.journal.close();
+        self.keyspace.drop_slots(slots);
+        self.keyspace.journal.end_frame();
     }
 
     /// How many keys a slot has.
     pub fn count_in_slot(&self, slot: u16) -> usize {
-        self.space
+        self.keyspace
             .index
             .table(0, slot)
             .map_or(0, |table| table.len())
     }
 
     /// Some keys of a slot.
-    pub fn keys_in_slot(&self, slot: u16, at_most: usize) -> Vec<Vec<u8>> {
-        let table = self.space.index.table(0, slot).into_iter();
+    pub fn keys_in_slot(&self, slot: u16, limit: usize) -> Vec<Vec<u8>> {
+        let table = self.keyspace.index.table(0, slot).into_iter();
         table
             .flat_map(table::Table::iter)
-            .take(at_most)
-            .map(|place| self.space.entry(place).key().to_vec())
+            .take(limit)
+            .map(|addr| self.keyspace.entry(addr).key().to_vec())
             .collect()
     }
 
     /// How many keys a database has.
     pub fn len(&self, database: u8) -> usize {
         if database < DATABASES {
-            self.space.len(database)
+            self.keyspace.len(database)
         } else {
             0
         }
@@ -441,7 +450,7 @@ impl Engine {
     }
 
     /// Sets the `maxclients` that CONFIG GET reports.
-    pub fn admits(&mut self, clients: usize) {
+    pub fn set_max_clients(&mut self, clients: usize) {
         self.config.set(MAX_CLIENTS, &clients.to_string());
     }
 
@@ -452,40 +461,40 @@ impl Engine {
     }
 
     /// Sets the maximum value and reply sizes, in bytes. A larger reply gives [`Outcome::Overflow`].
-    pub fn limit(&mut self, value: usize, reply: usize) {
-        self.space.longest = value;
-        self.longest_reply = reply;
+    pub fn set_size_limits(&mut self, value: usize, reply: usize) {
+        self.keyspace.max_value_bytes = value;
+        self.max_reply_bytes = reply;
     }
 
     /// Sets how much of the budget the caller uses. An increase may evict keys.
-    pub fn declare(&mut self, bytes: u64) {
-        self.space.declare(bytes);
-        self.space.journal.close();
+    pub fn set_external_bytes(&mut self, bytes: u64) {
+        self.keyspace.set_external_bytes(bytes);
+        self.keyspace.journal.end_frame();
     }
 
     /// The most that the caller could use after evicting everything evictable.
-    pub fn most_declared(&self) -> u64 {
-        self.space.most_declared() as u64
+    pub fn max_external_bytes(&self) -> u64 {
+        self.keyspace.max_external_bytes() as u64
     }
 
     /// Sets how many temporary copies of a write exist until it is replicated. Memory is reserved for them.
-    pub fn expect_copies(&mut self, copies: usize) {
-        self.space.budget.copies = copies;
+    pub fn set_write_copies(&mut self, copies: usize) {
+        self.keyspace.budget.copies = copies;
     }
 
     /// The current use of the budget.
-    pub fn ledger(&self) -> Ledger {
-        self.space.ledger()
+    pub fn memory_usage(&self) -> MemoryUsage {
+        self.keyspace.memory_usage()
     }
 
     /// The counters.
     pub fn statistics(&self) -> &Statistics {
-        &self.space.statistics
+        &self.keyspace.statistics
     }
 
     /// The most requested keys of the last window. `tick` ends a window twice per second.
     pub fn hot_keys(&self) -> &[HotKey] {
-        self.heat.hottest()
+        self.hot_keys.hottest()
     }
 
     /// Sets CONFIG's `hot-key-requests`: the requests per second from which a key is hot.
@@ -496,13 +505,13 @@ impl Engine {
 
     /// The number of keys at or above `hot-key-requests`.
     pub fn count_hot_keys(&self) -> usize {
-        let least = self.config.number(config::HOT_KEY_REQUESTS);
-        let is_hot = |hot: &&HotKey| hot.requests() as i64 >= least;
+        let threshold = self.config.number(config::HOT_KEY_REQUESTS);
+        let is_hot = |hot: &&HotKey| hot.requests() as i64 >= threshold;
         self.hot_keys().iter().take_while(is_hot).count()
     }
 
     /// Adds a request to the slow log if it was slow, unless it may contain a password.
-    pub fn timed(
+    pub fn record_duration(
         &mut self,
         session: &Session,
         args: Args<'_>,
@@ -510,12 +519,12 @@ impl Engine {
         now: Millis,
         from: SocketAddr,
     ) {
-        let may_be_told = || {
+        let may_log = || {
             let command = args.get(0).and_then(command::find);
             command.is_some_and(|command| !command.flags.has(Flags::NO_AUTH))
         };
-        if self.slow.is_slow(micros) && may_be_told() {
-            self.slow.note(session, args, micros, now, from);
+        if self.slow_log.is_slow(micros) && may_log() {
+            self.slow_log.record(session, args, micros, now, from);
         }
     }
 }

@@ -3,92 +3,95 @@
 use quorate_resp::Args;
 
 use super::Engine;
-use super::room::FREELY;
+use super::budget::UNRESERVED_BYTES;
 use crate::Session;
 use crate::command::{Call, Command, Flags, Stop};
 
 /// The maximum journal overhead per argument.
-const OF_WORD: usize = 8;
+const JOURNAL_BYTES_PER_ARG: usize = 8;
 
 type Run = fn(&mut Call<'_>) -> Result<(), Stop>;
 
 /// The bounds of the current reply in the output buffer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Making {
+pub(super) struct PendingReply {
     pub start: usize,
     /// The offset at which the reply reaches its size limit.
     pub end: usize,
 }
 
-impl Making {
+impl PendingReply {
     /// Abandons the reply: nothing more is written.
-    pub fn give_up(&mut self) {
+    pub fn abandon(&mut self) {
         self.end = 0;
     }
 
-    pub fn is_given_up(self) -> bool {
+    pub fn is_abandoned(self) -> bool {
         self.end == 0
     }
 }
 
 impl Engine {
     /// Runs a write command. Its reply has at most one value, and memory is always reserved for that.
-    pub(super) fn write(
+    pub(super) fn run_write(
         &mut self,
         (command, run): (&'static Command, Run),
         session: &mut Session,
         args: Args<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
-        self.space.may_write(|| brought(command, args))?;
-        let mut call = self.call(command, session, args, out, self.making.end);
+        self.keyspace
+            .check_frame_size(|| journal_estimate(command, args))?;
+        let mut call = self.call(command, session, args, out, self.pending_reply.end);
         let done = run(&mut call);
-        if call.reply.left_out() > 0 {
-            self.making.give_up();
+        if call.reply.omitted() > 0 {
+            self.pending_reply.abandon();
         }
-        self.space.settle();
+        self.keyspace.enforce_budget();
         done
     }
 
     /// Runs a read command. For a large reply the first run only measures it, and a second builds it after reserving memory.
-    pub(super) fn read(
+    pub(super) fn run_read(
         &mut self,
         (command, run): (&'static Command, Run),
         session: &mut Session,
         args: Args<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), Stop> {
-        let (start, statistics, random) = (out.len(), self.space.statistics, self.random.clone());
-        let end = self.making.end.min(start + FREELY);
+        let (start, statistics, random) =
+            (out.len(), self.keyspace.statistics, self.random.clone());
+        let end = self.pending_reply.end.min(start + UNRESERVED_BYTES);
         let mut call = self.call(command, session, args, out, end);
         run(&mut call)?;
-        let left_out = call.reply.left_out();
-        if left_out == 0 {
+        let omitted = call.reply.omitted();
+        if omitted == 0 {
             return Ok(());
         }
-        let end = out.len() + left_out;
-        if end > self.making.end {
-            self.making.give_up();
+        let end = out.len() + omitted;
+        if end > self.pending_reply.end {
+            self.pending_reply.abandon();
             return Ok(());
         }
         out.truncate(start);
-        (self.space.statistics, self.random) = (statistics, random);
-        self.space.pass(end - self.making.start)?;
+        (self.keyspace.statistics, self.random) = (statistics, random);
+        self.keyspace
+            .reserve_transient(end - self.pending_reply.start)?;
         out.reserve_exact(end - start);
-        let mut call = self.call(command, session, args, out, self.making.end);
+        let mut call = self.call(command, session, args, out, self.pending_reply.end);
         let done = run(&mut call);
-        if call.reply.left_out() > 0 {
-            self.making.give_up();
+        if call.reply.omitted() > 0 {
+            self.pending_reply.abandon();
         }
         done
     }
 }
 
 /// A command's journal size without its longest argument. It is checked up front, so that no command fails half done.
-fn brought(command: &Command, args: Args<'_>) -> usize {
-    if !command.flags.has(Flags::GROWS) {
+fn journal_estimate(command: &Command, args: Args<'_>) -> usize {
+    if !command.flags.has(Flags::DENY_OOM) {
         return 0;
     }
-    let lengths = || args.iter().map(|word| word.len() + OF_WORD);
+    let lengths = || args.iter().map(|word| word.len() + JOURNAL_BYTES_PER_ARG);
     lengths().sum::<usize>() - lengths().max().unwrap_or(0)
 }

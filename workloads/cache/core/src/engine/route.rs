@@ -4,7 +4,7 @@ use quorate_resp::Args;
 
 use super::Engine;
 use crate::Session;
-use crate::command::{self, Command, Flags, Refusal, Stop};
+use crate::command::{self, Command, CommandError, Flags, Stop};
 use crate::slot;
 
 impl Engine {
@@ -17,7 +17,7 @@ impl Engine {
     ) -> Result<(), Stop> {
         let mut slot = None;
         let mut writes = command.is_write();
-        place(command, args, &mut slot)?;
+        check_same_slot(command, args, &mut slot)?;
         if let (true, Some(transaction)) =
             (command.flags.has(Flags::RUNS_QUEUE), &session.transaction)
         {
@@ -25,30 +25,34 @@ impl Engine {
                 let args = request.args();
                 if let Some(queued) = args.get(0).and_then(command::find) {
                     writes |= queued.is_write();
-                    place(queued, args, &mut slot)?;
+                    check_same_slot(queued, args, &mut slot)?;
                 }
             }
         }
         match slot {
-            Some(slot) if !self.answers(session, writes, slot) => Err(Stop::Elsewhere(slot)),
-            None if writes && self.space.follows => Err(Refusal::ReadOnly.into()),
+            Some(slot) if !self.serves(session, writes, slot) => Err(Stop::Redirect(slot)),
+            None if writes && self.keyspace.is_replica => Err(CommandError::ReadOnly.into()),
             _ => Ok(()),
         }
     }
 
     /// A replica serves only reads, and only on READONLY connections.
-    fn answers(&self, session: &Session, writes: bool, slot: u16) -> bool {
-        let may = !self.space.follows || session.readonly && !writes;
+    fn serves(&self, session: &Session, writes: bool, slot: u16) -> bool {
+        let may = !self.keyspace.is_replica || session.readonly && !writes;
         may && self.served.contains(slot)
     }
 }
 
 /// Checks that a request's keys are in `slot`, which the first key sets.
-fn place(command: &Command, args: Args<'_>, slot: &mut Option<u16>) -> Result<(), Refusal> {
+fn check_same_slot(
+    command: &Command,
+    args: Args<'_>,
+    slot: &mut Option<u16>,
+) -> Result<(), CommandError> {
     for key in command.keys(args) {
         let own = slot::of(key);
         if *slot.get_or_insert(own) != own {
-            return Err(Refusal::CrossSlot);
+            return Err(CommandError::CrossSlot);
         }
     }
     Ok(())

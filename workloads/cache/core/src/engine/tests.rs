@@ -36,7 +36,7 @@ impl Client {
     }
 
     /// Sends a space-separated request. Returns the reply's lines joined by spaces.
-    pub fn ask(&mut self, request: &str) -> String {
+    pub fn request(&mut self, request: &str) -> String {
         let (_, out) = self.send(request.split(' '));
         String::from_utf8_lossy(&out)
             .trim_end_matches("\r\n")
@@ -46,7 +46,7 @@ impl Client {
     #[track_caller]
     pub fn check(&mut self, cases: &[(&str, &str)]) {
         for (request, expected) in cases {
-            assert_eq!(self.ask(request), *expected, "{request}");
+            assert_eq!(self.request(request), *expected, "{request}");
         }
     }
 }
@@ -95,7 +95,7 @@ fn strings_take_all_options() {
 }
 
 #[test]
-fn what_has_expired_is_not_seen_and_leaves() {
+fn expired_keys_are_hidden_and_deleted() {
     let mut client = Client::new(Settings::default());
     client.check(&[
         ("set a 1 px 100", "+OK"),
@@ -193,7 +193,7 @@ fn transactions_run_together_or_not_at_all() {
 }
 
 #[test]
-fn nobody_asks_before_the_password() {
+fn commands_require_authentication() {
     let password = Some(b"secret".to_vec());
     let mut client = Client::new(Settings {
         password,
@@ -220,14 +220,14 @@ fn nobody_asks_before_the_password() {
     ]);
     assert!(
         client
-            .ask("hello 3 auth default secret setname me")
+            .request("hello 3 auth default secret setname me")
             .starts_with("%7 $6 server")
     );
     client.check(&[("get a", "_"), ("client getname", "$2 me")]);
 }
 
 #[test]
-fn replies_can_be_left_out() {
+fn client_reply_suppresses_replies() {
     let mut client = Client::new(Settings::default());
     client.check(&[
         ("client reply skip", ""),
@@ -241,7 +241,7 @@ fn replies_can_be_left_out() {
 }
 
 #[test]
-fn one_of_all_who_miss_fetches() {
+fn only_one_client_gets_the_lease() {
     let mut client = Client::new(Settings::default());
     client.check(&[
         ("lease a 100", "*2 $-1 :1"),
@@ -285,8 +285,8 @@ fn early_fetches_become_likely_towards_the_end() {
     let mut won = |left: u32| {
         let tries = 0..2000;
         let wins = tries.filter(|_| {
-            client.ask(&format!("set a 1 px {left}"));
-            !client.ask("lease a 100 cost 100").ends_with(":0")
+            client.request(&format!("set a 1 px {left}"));
+            !client.request("lease a 100 cost 100").ends_with(":0")
         });
         wins.count()
     };
@@ -299,13 +299,13 @@ fn early_fetches_become_likely_towards_the_end() {
 }
 
 #[test]
-fn a_cluster_answers_for_its_own_slots() {
+fn a_cluster_node_serves_only_its_slots() {
     let mut client = Client::new(Settings {
         cluster: true,
         ..Settings::default()
     });
     let served: Slots = [slot::of(b"a")].into_iter().collect();
-    client.engine.serve(&served);
+    client.engine.set_served_slots(&served);
     client.check(&[
         ("set a 1", "+OK"),
         (
@@ -317,13 +317,13 @@ fn a_cluster_answers_for_its_own_slots() {
     ]);
     let elsewhere = slot::of(b"b");
     assert!(
-        matches!(client.send(["get", "b"]), (Outcome::Elsewhere { slot }, out) if slot == elsewhere && out.is_empty())
+        matches!(client.send(["get", "b"]), (Outcome::Redirect { slot }, out) if slot == elsewhere && out.is_empty())
     );
     // A replica serves READONLY connections, and no writes.
-    client.engine.follow(true);
+    client.engine.set_replica(true);
     assert!(matches!(
         client.send(["get", "a"]).0,
-        Outcome::Elsewhere { .. }
+        Outcome::Redirect { .. }
     ));
     client.session.readonly = true;
     client.check(&[
@@ -335,22 +335,22 @@ fn a_cluster_answers_for_its_own_slots() {
     ]);
     assert!(matches!(
         client.send(["del", "a"]).0,
-        Outcome::Elsewhere { .. }
+        Outcome::Redirect { .. }
     ));
     // A queued transaction is redirected by its keys.
-    client.engine.follow(false);
+    client.engine.set_replica(false);
     client.check(&[("multi", "+OK"), ("get a", "+QUEUED")]);
-    client.engine.serve(&Slots::none());
-    assert!(matches!(client.send(["exec"]).0, Outcome::Elsewhere { .. }));
+    client.engine.set_served_slots(&Slots::none());
+    assert!(matches!(client.send(["exec"]).0, Outcome::Redirect { .. }));
 }
 
 #[test]
-fn commands_of_the_connections_are_left_to_the_caller() {
+fn server_commands_are_left_to_the_caller() {
     let mut client = Client::new(Settings::default());
     for request in ["info", "cluster slots", "client list"] {
         let (outcome, out) = client.send(request.split(' '));
         assert!(
-            matches!(outcome, Outcome::Shell(command) if request.starts_with(command.name)),
+            matches!(outcome, Outcome::Server(command) if request.starts_with(command.name)),
             "{request}"
         );
         assert!(out.is_empty());
@@ -359,7 +359,7 @@ fn commands_of_the_connections_are_left_to_the_caller() {
 }
 
 #[test]
-fn wait_is_the_callers_and_in_a_transaction_nobodys() {
+fn wait_is_left_to_the_caller_and_does_not_block_in_a_transaction() {
     let mut client = Client::new(Settings::default());
     let asked = Wait {
         replicas: 2,
@@ -408,8 +408,8 @@ fn memory_stays_within_the_budget_whatever_comes() {
                     .into_iter()
                     .chain(expires.split_terminator(' ').map(str::as_bytes));
                 assert_eq!(client.send(words).1, b"+OK\r\n");
-                let ledger = client.engine.ledger();
-                assert!(ledger.used() <= memory, "{eviction} at {size}: {ledger:?}");
+                let usage = client.engine.memory_usage();
+                assert!(usage.used() <= memory, "{eviction} at {size}: {usage:?}");
                 written.insert(key, value.len());
                 let any = format!("{phase}:{:08}", random.u64(0..2 * count));
                 let (_, found) = client.send(["strlen", &any]);
@@ -422,19 +422,19 @@ fn memory_stays_within_the_budget_whatever_comes() {
                     "{eviction}: {any} has {length} bytes"
                 );
             }
-            let space = &client.engine.space;
-            let held: usize = space
+            let keyspace = &client.engine.keyspace;
+            let held: usize = keyspace
                 .index
-                .places()
-                .map(|place| space.entry(place).size())
+                .addrs()
+                .map(|addr| keyspace.entry(addr).size())
                 .sum();
             assert!(
                 held > memory as usize / 4,
                 "{eviction} holds only {held} at {size}"
             );
         }
-        client.engine.declare(memory / 2);
-        assert!(client.engine.ledger().used() <= memory);
+        client.engine.set_external_bytes(memory / 2);
+        assert!(client.engine.memory_usage().used() <= memory);
         client.check(&[("flushall", "+OK"), ("dbsize", ":0")]);
     }
 }
@@ -458,7 +458,7 @@ fn clients_may_not_give_the_cache_more_memory() {
 }
 
 #[test]
-fn what_cannot_fit_is_refused() {
+fn a_value_larger_than_memory_is_refused() {
     let memory = 2 << 20;
     let mut client = Client::new(Settings {
         memory,
@@ -475,18 +475,18 @@ fn what_cannot_fit_is_refused() {
 }
 
 #[test]
-fn entries_cost_little() {
+fn per_entry_overhead_is_small() {
     let mut client = Client::new(Settings {
         memory: 1 << 30,
         ..Settings::default()
     });
     let value = [b'x'; 64];
     let count = 100_000;
-    let empty = client.engine.ledger().used();
+    let empty = client.engine.memory_usage().used();
     for number in 0..count {
         client.send([&b"set"[..], format!("key:{number:012}").as_bytes(), &value]);
     }
-    let each = (client.engine.ledger().used() - empty) / count;
+    let each = (client.engine.memory_usage().used() - empty) / count;
     // Redis 7.0 needs about 170 bytes: two objects, a key, a dictionary entry and its bucket.
     assert!(
         each <= 120,
@@ -495,40 +495,40 @@ fn entries_cost_little() {
 }
 
 #[test]
-fn a_walk_meets_what_stays() {
+fn scan_returns_every_stable_key_once() {
     let mut client = Client::new(Settings {
         cluster: true,
         ..Settings::default()
     });
-    client.engine.serve(&Slots::all());
+    client.engine.set_served_slots(&Slots::all());
     // Many in one slot, and some everywhere.
     for number in 0..5000 {
-        client.ask(&format!("set {{tag}}{number} 1"));
-        client.ask(&format!("set {number} 1"));
+        client.request(&format!("set {{tag}}{number} 1"));
+        client.request(&format!("set {number} 1"));
     }
-    let (mut cursor, mut met, mut calls) = ("0".to_owned(), Vec::new(), 0);
+    let (mut cursor, mut returned, mut calls) = ("0".to_owned(), Vec::new(), 0);
     loop {
-        let reply = client.ask(&format!("scan {cursor} match {{tag}}* count 100"));
+        let reply = client.request(&format!("scan {cursor} match {{tag}}* count 100"));
         let words: Vec<_> = reply.split(' ').collect();
         cursor = words[2].to_owned();
-        met.extend(
+        returned.extend(
             words
                 .into_iter()
                 .filter(|word| word.starts_with("{tag}"))
                 .map(str::to_owned),
         );
         calls += 1;
-        client.ask(&format!("set {{tag}}new{calls} 1"));
+        client.request(&format!("set {{tag}}new{calls} 1"));
         if cursor == "0" {
             break;
         }
     }
-    let old = met.iter().filter(|key| !key.contains("new"));
+    let old = returned.iter().filter(|key| !key.contains("new"));
     assert_eq!(old.collect::<std::collections::BTreeSet<_>>().len(), 5000);
     assert!(calls > 30, "{calls} calls");
-    met.sort();
+    returned.sort();
     assert!(
-        met.windows(2).all(|pair| pair[0] != pair[1]),
+        returned.windows(2).all(|pair| pair[0] != pair[1]),
         "no key is returned twice"
     );
 }
@@ -537,17 +537,17 @@ fn a_walk_meets_what_stays() {
 pub fn contents(client: &mut Client) -> Vec<String> {
     client.now += 1;
     client.session.readonly = true;
-    let keys = client.ask("keys *");
+    let keys = client.request("keys *");
     let keys = keys.split(' ').skip(2).step_by(2);
     let mut found: Vec<_> = keys
         .map(|key| {
-            let value = match &client.ask(&format!("type {key}"))[..] {
-                "+hash" => client.ask(&format!("hgetall {key}")),
-                _ => client.ask(&format!("get {key}")),
+            let value = match &client.request(&format!("type {key}"))[..] {
+                "+hash" => client.request(&format!("hgetall {key}")),
+                _ => client.request(&format!("get {key}")),
             };
             format!(
                 "{key} {value} {}",
-                client.ask(&format!("pexpiretime {key}"))
+                client.request(&format!("pexpiretime {key}"))
             )
         })
         .collect();
@@ -556,7 +556,7 @@ pub fn contents(client: &mut Client) -> Vec<String> {
 }
 
 #[test]
-fn a_copy_made_while_it_is_written_to_is_the_same() {
+fn a_snapshot_with_concurrent_writes_converges() {
     let settings = || Settings {
         cluster: true,
         journal: true,
@@ -565,30 +565,32 @@ fn a_copy_made_while_it_is_written_to_is_the_same() {
     let (mut primary, mut replica) = (Client::new(settings()), Client::new(settings()));
     let moved: Slots = (0..9000).collect();
     for client in [&mut primary, &mut replica] {
-        client.engine.serve(&Slots::all());
+        client.engine.set_served_slots(&Slots::all());
     }
     for number in 0..3000 {
-        primary.ask(&format!("set {number} {number}"));
-        primary.ask(&format!("set {{x}}{number} {number} px 100000"));
+        primary.request(&format!("set {number} {number}"));
+        primary.request(&format!("set {{x}}{number} {number} px 100000"));
     }
-    replica.ask("set 1 old");
-    replica.ask("set stays old");
-    replica.engine.follow(true);
+    replica.request("set 1 old");
+    replica.request("set stays old");
+    replica.engine.set_replica(true);
     replica.engine.journal().clear();
     primary.engine.journal().clear();
     let mut random = fastrand::Rng::with_seed(5);
-    let (mut dump, mut stream) = (Dump::of(&Slots::all()), Vec::new());
+    let (mut snapshot, mut stream) = (Snapshot::of(&Slots::all()), Vec::new());
     assert!(!moved.is_empty());
     loop {
-        let more = primary.engine.dump(&mut dump, 2000, &mut stream);
+        let more = primary
+            .engine
+            .snapshot_next(&mut snapshot, 2000, &mut stream);
         for _ in 0..20 {
             let (key, other) = (random.u32(0..3000), random.u32(0..3000));
-            primary.ask(&format!("append {key} x{other}"));
-            primary.ask(&format!("pexpire {{x}}{key} {}", random.u32(1..100_000)));
-            primary.ask(&format!("del {other}"));
-            primary.ask(&format!("hset h{other} f{key} {other} g {key}"));
-            primary.ask(&format!("hdel h{key} g"));
-            primary.ask(&format!("rename {{x}}{key} {{x}}{other}"));
+            primary.request(&format!("append {key} x{other}"));
+            primary.request(&format!("pexpire {{x}}{key} {}", random.u32(1..100_000)));
+            primary.request(&format!("del {other}"));
+            primary.request(&format!("hset h{other} f{key} {other} g {key}"));
+            primary.request(&format!("hdel h{key} g"));
+            primary.request(&format!("rename {{x}}{key} {{x}}{other}"));
             primary.now += 5;
         }
         let journal = primary.engine.journal();
@@ -612,20 +614,20 @@ fn a_copy_made_while_it_is_written_to_is_the_same() {
 }
 
 #[test]
-fn what_is_not_served_yet_is_not_flushed() {
+fn flushall_keeps_importing_slots() {
     let mut client = Client::new(Settings {
         cluster: true,
         journal: true,
         ..Settings::default()
     });
-    client.engine.serve(&Slots::all());
-    client.ask("set foo 1");
-    client.ask("set bar 1");
+    client.engine.set_served_slots(&Slots::all());
+    client.request("set foo 1");
+    client.request("set bar 1");
     let mut served = Slots::all();
     served.remove(slot::of(b"foo"));
-    client.engine.serve(&served);
-    client.ask("flushall");
-    client.engine.serve(&Slots::all());
-    assert_eq!(client.ask("exists foo"), ":1");
-    assert_eq!(client.ask("exists bar"), ":0");
+    client.engine.set_served_slots(&served);
+    client.request("flushall");
+    client.engine.set_served_slots(&Slots::all());
+    assert_eq!(client.request("exists foo"), ":1");
+    assert_eq!(client.request("exists bar"), ":0");
 }

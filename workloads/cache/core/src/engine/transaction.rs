@@ -3,10 +3,10 @@
 use quorate_resp::{Args, Reply, Request};
 
 use super::versions::Version;
-use super::{Engine, Space};
+use super::{Engine, Keyspace};
 use crate::Session;
-use crate::command::{self, Command, Flags, Refusal, Stop};
-use crate::session::{Transaction, Weighed};
+use crate::command::{self, Command, CommandError, Flags, Stop};
+use crate::session::{SizedVec, Transaction};
 
 /// A watched key with its version at the time of WATCH.
 #[derive(Clone, Debug)]
@@ -16,11 +16,11 @@ pub(crate) struct Watch {
     version: Version,
 }
 
-impl Space {
+impl Keyspace {
     fn watch(&mut self, database: u8, name: &[u8]) -> Watch {
         let key = self.key(database, name);
         // Delete an already expired key now, so that its deletion does not count as a change.
-        self.look(&key);
+        self.lookup(&key);
         Watch {
             database,
             key: name.to_vec(),
@@ -31,7 +31,7 @@ impl Space {
     /// Whether a watched key is unchanged. Expiry counts as a change.
     fn is_same(&mut self, watch: &Watch) -> bool {
         let key = self.key(watch.database, &watch.key);
-        self.look(&key);
+        self.lookup(&key);
         self.versions.is_same(watch.version)
     }
 }
@@ -47,17 +47,17 @@ impl Engine {
     ) -> Result<(), Stop> {
         let version = session.version;
         if let Some(transaction) = &mut session.transaction {
-            if command.is_shell() || command.flags.has(Flags::NO_MULTI) {
-                transaction.is_refused = true;
-                return Err(Refusal::NotInTransaction.into());
+            if command.is_handled_by_server() || command.flags.has(Flags::NO_MULTI) {
+                transaction.is_aborted = true;
+                return Err(CommandError::NotInTransaction.into());
             }
             let bytes = args.iter().map(<[u8]>::len).sum();
-            let mut fits = self.space.pass(bytes);
+            let mut fits = self.keyspace.reserve_transient(bytes);
             if command.is_write() {
                 let queued = transaction.requests.bytes();
-                fits = fits.and(self.space.may_write(|| queued));
+                fits = fits.and(self.keyspace.check_frame_size(|| queued));
             }
-            transaction.is_refused |= fits.is_err();
+            transaction.is_aborted |= fits.is_err();
             fits?;
             let request = Request::from(args);
             transaction.requests.push(request.size(), request);
@@ -74,7 +74,7 @@ pub(crate) fn multi(
     out: &mut Vec<u8>,
 ) -> Result<(), Stop> {
     if session.transaction.is_some() {
-        return Err(Refusal::Nested.into());
+        return Err(CommandError::Nested.into());
     }
     session.transaction = Some(Transaction::default());
     Reply::new(out, session.version).ok();
@@ -88,7 +88,7 @@ pub(crate) fn discard(
     out: &mut Vec<u8>,
 ) -> Result<(), Stop> {
     if session.transaction.is_none() {
-        return Err(Refusal::WithoutMulti("DISCARD").into());
+        return Err(CommandError::WithoutMulti("DISCARD").into());
     }
     session.discard();
     Reply::new(out, session.version).ok();
@@ -102,15 +102,15 @@ pub(crate) fn watch(
     out: &mut Vec<u8>,
 ) -> Result<(), Stop> {
     if session.transaction.is_some() {
-        return Err(Refusal::WatchInMulti.into());
+        return Err(CommandError::WatchInMulti.into());
     }
     let names = args.from(1);
-    let weights = names
+    let sizes = names
         .iter()
-        .map(|name| Weighed::<Watch>::weight(name.len()));
-    engine.space.pass(weights.sum())?;
+        .map(|name| SizedVec::<Watch>::item_bytes(name.len()));
+    engine.keyspace.reserve_transient(sizes.sum())?;
     for name in names.iter() {
-        let watch = engine.space.watch(session.database, name);
+        let watch = engine.keyspace.watch(session.database, name);
         session.watched.push(name.len(), watch);
     }
     Reply::new(out, session.version).ok();
@@ -123,7 +123,7 @@ pub(crate) fn unwatch(
     _: Args<'_>,
     out: &mut Vec<u8>,
 ) -> Result<(), Stop> {
-    session.watched = Weighed::default();
+    session.watched = SizedVec::default();
     Reply::new(out, session.version).ok();
     Ok(())
 }
@@ -137,12 +137,12 @@ pub(crate) fn exec(
     let transaction = session
         .transaction
         .take()
-        .ok_or(Refusal::WithoutMulti("EXEC"))?;
+        .ok_or(CommandError::WithoutMulti("EXEC"))?;
     let watched = std::mem::take(&mut session.watched);
-    if transaction.is_refused {
-        return Err(Refusal::ExecAbort.into());
+    if transaction.is_aborted {
+        return Err(CommandError::ExecAbort.into());
     }
-    if !watched.iter().all(|watch| engine.space.is_same(watch)) {
+    if !watched.iter().all(|watch| engine.keyspace.is_same(watch)) {
         Reply::new(out, session.version).null_array();
         return Ok(());
     }
@@ -155,23 +155,27 @@ pub(crate) fn exec(
         };
         let start = out.len();
         match engine.run(command, session, args, out) {
-            Err(Stop::Refused(refusal)) => {
+            Err(Stop::Error(error)) => {
                 out.truncate(start);
-                engine.space.statistics.errors += 1;
-                Reply::new(out, session.version).error(refusal);
+                engine.keyspace.statistics.errors += 1;
+                Reply::new(out, session.version).error(error);
             }
             // WAIT does not block inside a transaction.
             Err(Stop::Wait(_)) => {
                 Reply::new(out, session.version).integer(session.replicas as i64);
             }
             // Some CLIENT subcommands need the server. The array has promised an element for each request.
-            Err(Stop::Shell(_)) => {
-                Reply::new(out, session.version).error(Refusal::NotInTransaction);
+            Err(Stop::Server(_)) => {
+                Reply::new(out, session.version).error(CommandError::NotInTransaction);
             }
             _ => {}
         }
-        if engine.space.pass(out.len() - engine.making.start).is_err() {
-            engine.making.give_up();
+        if engine
+            .keyspace
+            .reserve_transient(out.len() - engine.pending_reply.start)
+            .is_err()
+        {
+            engine.pending_reply.abandon();
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! A hierarchical timing wheel for active expiry. It finds the due entries without visiting the others.
 
 use crate::Millis;
-use crate::memory::{Chain, List, Pages, Place};
+use crate::memory::{Chain, EntryAddr, List, Pages};
 
 /// A tick lasts 2^7 ms. An expired entry is hidden immediately, and freed within one tick.
 const TICK: u32 = 7;
@@ -12,7 +12,7 @@ const BUCKETS: usize = 1 << BITS;
 const WHEELS: usize = 5;
 
 #[derive(Debug)]
-pub(super) struct Wheel {
+pub(super) struct TimingWheel {
     buckets: Vec<List>,
     /// The tick being processed.
     tick: u64,
@@ -20,7 +20,7 @@ pub(super) struct Wheel {
     lengths: [usize; WHEELS],
 }
 
-impl Wheel {
+impl TimingWheel {
     pub fn new() -> Self {
         Self {
             buckets: vec![List::new(Chain::Wheel); WHEELS * BUCKETS],
@@ -48,44 +48,44 @@ impl Wheel {
         wheel as usize * BUCKETS + (due >> (BITS * wheel)) as usize % BUCKETS
     }
 
-    pub fn insert(&mut self, pages: &mut Pages, place: Place, at: Millis, now: Millis) {
+    pub fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, at: Millis, now: Millis) {
         if self.is_empty() {
             self.tick = self.tick.max(now >> TICK);
         }
         let bucket = self.bucket(at);
-        pages.set_bucket(place, bucket as u16);
-        self.buckets[bucket].push(pages, place);
+        pages.set_bucket(addr, bucket as u16);
+        self.buckets[bucket].push(pages, addr);
         self.lengths[bucket / BUCKETS] += 1;
     }
 
-    pub fn remove(&mut self, pages: &mut Pages, place: Place) {
-        let bucket = usize::from(pages.bucket(place));
-        self.buckets[bucket].remove(pages, place);
+    pub fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        let bucket = usize::from(pages.bucket(addr));
+        self.buckets[bucket].remove(pages, addr);
         self.lengths[bucket / BUCKETS] -= 1;
     }
 
     /// Relinks an entry that was moved together with its links and bucket number.
-    pub fn moved(&mut self, pages: &mut Pages, to: Place) {
+    pub fn moved(&mut self, pages: &mut Pages, to: EntryAddr) {
         let bucket = pages.bucket(to);
         self.buckets[usize::from(bucket)].moved(pages, to);
     }
 
     /// Removes an entry that has expired by `now`. Each visit uses one of `steps`. When they run out, more may be due.
-    pub fn pop(&mut self, pages: &mut Pages, now: Millis, steps: &mut usize) -> Option<Place> {
+    pub fn pop(&mut self, pages: &mut Pages, now: Millis, steps: &mut usize) -> Option<EntryAddr> {
         let end = now >> TICK;
         while self.tick <= end && *steps > 0 {
             if self.is_empty() {
                 self.tick = end + 1;
                 return None;
             }
-            if !self.spread(pages, steps) {
+            if !self.cascade(pages, steps) {
                 return None;
             }
             *steps -= 1;
             let bucket = self.tick as usize % BUCKETS;
-            if let Some(place) = self.buckets[bucket].last() {
-                self.remove(pages, place);
-                return Some(place);
+            if let Some(addr) = self.buckets[bucket].last() {
+                self.remove(pages, addr);
+                return Some(addr);
             }
             // Nothing is due before the lowest non-empty level advances.
             let empty = self
@@ -106,21 +106,21 @@ impl Wheel {
     }
 
     /// Moves the entries of buckets that start at this tick to lower levels. Returns false if the steps run out.
-    fn spread(&mut self, pages: &mut Pages, steps: &mut usize) -> bool {
+    fn cascade(&mut self, pages: &mut Pages, steps: &mut usize) -> bool {
         for wheel in (1..WHEELS).rev() {
             let shift = BITS * wheel as u32;
             if self.tick & ((1 << shift) - 1) != 0 {
                 continue;
             }
             let bucket = wheel * BUCKETS + (self.tick >> shift) as usize % BUCKETS;
-            while let Some(place) = self.buckets[bucket].last() {
+            while let Some(addr) = self.buckets[bucket].last() {
                 if *steps == 0 {
                     return false;
                 }
                 *steps -= 1;
-                self.remove(pages, place);
-                let at = pages.entry(place).expires().unwrap_or_default();
-                self.insert(pages, place, at, self.tick << TICK);
+                self.remove(pages, addr);
+                let at = pages.entry(addr).expires().unwrap_or_default();
+                self.insert(pages, addr, at, self.tick << TICK);
             }
         }
         true
@@ -130,44 +130,44 @@ impl Wheel {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory::{Kind, Layout};
+    use crate::memory::{EntryLayout, Kind};
 
-    fn entry(pages: &mut Pages, at: Millis) -> Place {
-        let layout = Layout {
+    fn entry(pages: &mut Pages, at: Millis) -> EntryAddr {
+        let layout = EntryLayout {
             kind: Kind::String,
             database: 0,
             key: 1,
             value: 0,
             expires: Some(at),
         };
-        let place = pages.take(layout.size(), usize::MAX).unwrap();
-        layout.write(pages.chunk_mut(place), b"k");
-        place
+        let addr = pages.allocate(layout.size(), usize::MAX).unwrap();
+        layout.write(pages.chunk_mut(addr), b"k");
+        addr
     }
 
     #[test]
-    fn everything_comes_out_in_time_and_once() {
+    fn every_entry_expires_on_time_and_once() {
         let mut random = fastrand::Rng::with_seed(7);
-        let (mut pages, mut wheel) = (Pages::new(), Wheel::new());
+        let (mut pages, mut wheel) = (Pages::new(), TimingWheel::new());
         let mut now = 1_700_000_000_000;
         let mut waiting = Vec::new();
         for _ in 0..2000 {
             let at = now + (1 << random.u64(0..38)) + random.u64(0..1000);
-            let place = entry(&mut pages, at);
-            wheel.insert(&mut pages, place, at, now);
-            waiting.push((at, place));
+            let addr = entry(&mut pages, at);
+            wheel.insert(&mut pages, addr, at, now);
+            waiting.push((at, addr));
         }
-        for (_, place) in waiting.split_off(1900) {
-            wheel.remove(&mut pages, place);
+        for (_, addr) in waiting.split_off(1900) {
+            wheel.remove(&mut pages, addr);
         }
         while !waiting.is_empty() {
             now += 1 << random.u64(0..36);
             while !wheel.is_done(now) {
                 let mut steps = 100_000;
-                while let Some(place) = wheel.pop(&mut pages, now, &mut steps) {
+                while let Some(addr) = wheel.pop(&mut pages, now, &mut steps) {
                     let index = waiting
                         .iter()
-                        .position(|(_, known)| *known == place)
+                        .position(|(_, known)| *known == addr)
                         .unwrap();
                     let (at, _) = waiting.swap_remove(index);
                     assert!(at <= now, "{at} came out at {now}");

@@ -6,106 +6,118 @@ use std::collections::VecDeque;
 use hashbrown::HashTable;
 
 use super::Policy;
-use crate::memory::{Chain, List, Pages, Place, Standing};
+use crate::memory::{Chain, EntryAddr, EvictionMeta, List, Pages};
 
 /// The lists of entries used once (T1 in the paper) and more than once (T2).
-const ONCE: usize = 0;
-const AGAIN: usize = 1;
+const RECENT: usize = 0;
+const FREQUENT: usize = 1;
 
 #[derive(Debug)]
 pub(super) struct Arc {
-    used: [List; 2],
-    gone: [Shadow; 2],
+    resident: [List; 2],
+    ghosts: [GhostList; 2],
     /// The target length of the recency list (p in the paper).
-    wanted: usize,
+    target_recent: usize,
     /// The ghost list that had the key which is about to be inserted.
-    returns: Option<usize>,
+    ghost_hit: Option<usize>,
 }
 
 impl Arc {
     pub fn new() -> Self {
         Self {
-            used: [List::new(Chain::Queue); 2],
-            gone: Default::default(),
-            wanted: 0,
-            returns: None,
+            resident: [List::new(Chain::Queue); 2],
+            ghosts: Default::default(),
+            target_recent: 0,
+            ghost_hit: None,
         }
     }
 
     fn entries(&self) -> usize {
-        self.used[ONCE].len() + self.used[AGAIN].len()
+        self.resident[RECENT].len() + self.resident[FREQUENT].len()
     }
 
-    fn push(&mut self, pages: &mut Pages, place: Place, queue: usize) {
-        pages.set_standing(
-            place,
-            Standing {
+    fn push(&mut self, pages: &mut Pages, addr: EntryAddr, queue: usize) {
+        pages.set_eviction_meta(
+            addr,
+            EvictionMeta {
                 queue: queue as u8,
                 count: 0,
             },
         );
-        self.used[queue].push(pages, place);
+        self.resident[queue].push(pages, addr);
     }
 }
 
 impl Policy for Arc {
-    fn expect(&mut self, hash: u64) {
-        self.returns = [ONCE, AGAIN]
+    fn before_insert(&mut self, hash: u64) {
+        self.ghost_hit = [RECENT, FREQUENT]
             .into_iter()
-            .find(|queue| self.gone[*queue].contains(hash));
-        let [once, again] = [self.gone[ONCE].len(), self.gone[AGAIN].len()];
-        match self.returns {
-            Some(ONCE) => self.wanted = (self.wanted + (again / once).max(1)).min(self.entries()),
-            Some(_) => self.wanted = self.wanted.saturating_sub((once / again).max(1)),
+            .find(|queue| self.ghosts[*queue].contains(hash));
+        let [recent, frequent] = [self.ghosts[RECENT].len(), self.ghosts[FREQUENT].len()];
+        match self.ghost_hit {
+            Some(RECENT) => {
+                self.target_recent =
+                    (self.target_recent + (frequent / recent).max(1)).min(self.entries())
+            }
+            Some(_) => {
+                self.target_recent = self
+                    .target_recent
+                    .saturating_sub((recent / frequent).max(1))
+            }
             None => return,
         }
-        self.gone.iter_mut().for_each(|gone| gone.remove(hash));
+        self.ghosts.iter_mut().for_each(|ghost| ghost.remove(hash));
     }
 
-    fn insert(&mut self, pages: &mut Pages, place: Place, _: u64) {
-        let queue = if self.returns.take().is_some() {
-            AGAIN
+    fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, _: u64) {
+        let queue = if self.ghost_hit.take().is_some() {
+            FREQUENT
         } else {
-            ONCE
+            RECENT
         };
-        self.push(pages, place, queue);
+        self.push(pages, addr, queue);
     }
 
-    fn touch(&mut self, pages: &mut Pages, place: Place) {
-        self.remove(pages, place);
-        self.push(pages, place, AGAIN);
+    fn touch(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        self.remove(pages, addr);
+        self.push(pages, addr, FREQUENT);
     }
 
-    fn remove(&mut self, pages: &mut Pages, place: Place) {
-        let queue = usize::from(pages.standing(place).queue);
-        self.used[queue].remove(pages, place);
+    fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        let queue = usize::from(pages.eviction_meta(addr).queue);
+        self.resident[queue].remove(pages, addr);
     }
 
-    fn evict(&mut self, pages: &mut Pages, hash: &dyn Fn(&Pages, Place) -> u64) -> Option<Place> {
-        let once = self.used[ONCE].len();
-        let is_wanted = once < self.wanted || once == self.wanted && self.returns != Some(AGAIN);
-        let queue = if once == 0 || is_wanted && !self.used[AGAIN].is_empty() {
-            AGAIN
+    fn evict(
+        &mut self,
+        pages: &mut Pages,
+        hash: &dyn Fn(&Pages, EntryAddr) -> u64,
+    ) -> Option<EntryAddr> {
+        let recent = self.resident[RECENT].len();
+        let is_wanted = recent < self.target_recent
+            || recent == self.target_recent && self.ghost_hit != Some(FREQUENT);
+        let queue = if recent == 0 || is_wanted && !self.resident[FREQUENT].is_empty() {
+            FREQUENT
         } else {
-            ONCE
+            RECENT
         };
-        let room = self.entries();
-        let place = self.used[queue].last()?;
-        self.used[queue].remove(pages, place);
-        self.gone[queue].insert(hash(pages, place));
+        let capacity = self.entries();
+        let addr = self.resident[queue].last()?;
+        self.resident[queue].remove(pages, addr);
+        self.ghosts[queue].insert(hash(pages, addr));
         // T1 and its ghost list together hold at most the capacity. All four lists hold at most twice that.
-        self.gone[ONCE].shrink(room - self.used[ONCE].len().min(room));
-        self.gone[AGAIN].shrink(room.saturating_sub(self.gone[ONCE].len()));
-        Some(place)
+        self.ghosts[RECENT].shrink(capacity - self.resident[RECENT].len().min(capacity));
+        self.ghosts[FREQUENT].shrink(capacity.saturating_sub(self.ghosts[RECENT].len()));
+        Some(addr)
     }
 
-    fn moved(&mut self, pages: &mut Pages, _: Place, to: Place) {
-        let queue = usize::from(pages.standing(to).queue);
-        self.used[queue].moved(pages, to);
+    fn moved(&mut self, pages: &mut Pages, _: EntryAddr, to: EntryAddr) {
+        let queue = usize::from(pages.eviction_meta(to).queue);
+        self.resident[queue].moved(pages, to);
     }
 
     fn size(&self) -> usize {
-        self.gone.iter().map(Shadow::size).sum()
+        self.ghosts.iter().map(GhostList::size).sum()
     }
 }
 
@@ -114,7 +126,7 @@ const TABLES: usize = 64;
 
 /// The hashes of evicted keys, in eviction order.
 #[derive(Debug)]
-struct Shadow {
+struct GhostList {
     order: VecDeque<u32>,
     /// The sequence number of the front of `order`.
     first: u32,
@@ -123,7 +135,7 @@ struct Shadow {
     length: usize,
 }
 
-impl Default for Shadow {
+impl Default for GhostList {
     fn default() -> Self {
         Self {
             order: VecDeque::new(),
@@ -144,7 +156,7 @@ fn long(short: u32) -> u64 {
     u64::from(short).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-impl Shadow {
+impl GhostList {
     fn len(&self) -> usize {
         self.length
     }
@@ -222,18 +234,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shadow_forgets_the_oldest_first() {
-        let mut shadow = Shadow::default();
+    fn a_ghost_list_drops_the_oldest_first() {
+        let mut ghost = GhostList::default();
         let hash = |number: u64| number << 20;
-        (0..100).for_each(|number| shadow.insert(hash(number)));
-        shadow.remove(hash(50));
-        shadow.remove(hash(50));
-        shadow.insert(hash(0));
-        shadow.shrink(50);
+        (0..100).for_each(|number| ghost.insert(hash(number)));
+        ghost.remove(hash(50));
+        ghost.remove(hash(50));
+        ghost.insert(hash(0));
+        ghost.shrink(50);
         let known: Vec<_> = (0..100)
-            .filter(|number| shadow.contains(hash(*number)))
+            .filter(|number| ghost.contains(hash(*number)))
             .collect();
         let expected: Vec<_> = [0].into_iter().chain(51..100).collect();
-        assert_eq!((known, shadow.len()), (expected, 50));
+        assert_eq!((known, ghost.len()), (expected, 50));
     }
 }

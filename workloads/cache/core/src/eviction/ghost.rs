@@ -5,7 +5,7 @@ const WAYS: usize = 8;
 
 /// Remembers about `capacity` hashes in 5 bytes each. It is never rehashed, so no request waits for that.
 #[derive(Debug, Default)]
-pub(super) struct Ghost {
+pub(super) struct GhostQueue {
     /// A 16-bit fingerprint (never 0) and a 16-bit insertion tick.
     slots: Vec<u32>,
     capacity: usize,
@@ -13,9 +13,9 @@ pub(super) struct Ghost {
     clock: u64,
 }
 
-impl Ghost {
+impl GhostQueue {
     /// Adapts the table to a capacity. A reallocation forgets all hashes.
-    pub fn fit(&mut self, capacity: usize) {
+    pub fn resize(&mut self, capacity: usize) {
         if capacity > self.capacity || capacity < self.capacity / 4 {
             // Headroom for when entries get smaller, and spare slots so that few buckets overflow.
             self.capacity = capacity + capacity / 8;
@@ -31,11 +31,11 @@ impl Ghost {
     fn find(&self, hash: u64) -> (std::ops::Range<usize>, u32) {
         let buckets = (self.slots.len() / WAYS) as u64;
         let bucket = (((hash >> 32) * buckets) >> 32) as usize;
-        let print = (hash as u16).max(1);
+        let fingerprint = (hash as u16).max(1);
         let start = bucket * WAYS;
         (
             start..(start + WAYS).min(self.slots.len()),
-            u32::from(print) << 16,
+            u32::from(fingerprint) << 16,
         )
     }
 
@@ -43,13 +43,13 @@ impl Ghost {
     pub fn insert(&mut self, hash: u64) {
         let now = self.now();
         self.clock += 1;
-        let (bucket, print) = self.find(hash);
+        let (bucket, fingerprint) = self.find(hash);
         let age = |slot: &&mut u32| match **slot {
             0 => u32::MAX,
             slot => u32::from(now.wrapping_sub(slot as u16)),
         };
         if let Some(oldest) = self.slots[bucket].iter_mut().max_by_key(age) {
-            *oldest = print | u32::from(now);
+            *oldest = fingerprint | u32::from(now);
         }
     }
 
@@ -57,9 +57,9 @@ impl Ghost {
     pub fn remove(&mut self, hash: u64, within: usize) -> bool {
         let now = self.now();
         let ticks = within / (self.capacity / 16384 + 1);
-        let (bucket, print) = self.find(hash);
+        let (bucket, fingerprint) = self.find(hash);
         for slot in &mut self.slots[bucket] {
-            if *slot & 0xffff_0000 == print {
+            if *slot & 0xffff_0000 == fingerprint {
                 let age = usize::from(now.wrapping_sub(*slot as u16));
                 *slot = 0;
                 return age <= ticks;
@@ -85,11 +85,11 @@ mod tests {
     }
 
     #[test]
-    fn it_remembers_the_last_and_forgets_the_others() {
-        let mut ghost = Ghost::default();
-        ghost.fit(1000);
+    fn only_recent_hashes_are_remembered() {
+        let mut ghost = GhostQueue::default();
+        ghost.resize(1000);
         (0..5000).for_each(|number| ghost.insert(hash(number)));
-        let known = |ghost: &mut Ghost, numbers: std::ops::Range<u64>| {
+        let known = |ghost: &mut GhostQueue, numbers: std::ops::Range<u64>| {
             numbers
                 .filter(|number| ghost.remove(hash(*number), 1000))
                 .count()
@@ -102,8 +102,8 @@ mod tests {
     }
 
     #[test]
-    fn without_room_it_knows_nobody() {
-        let mut ghost = Ghost::default();
+    fn an_unsized_ghost_queue_remembers_nothing() {
+        let mut ghost = GhostQueue::default();
         ghost.insert(7);
         assert!(!ghost.remove(7, 10));
     }

@@ -4,12 +4,12 @@
 //! popular long ago. Without aging those would stay forever.
 
 use super::Policy;
-use crate::memory::{Chain, List, Pages, Place, Standing};
+use crate::memory::{Chain, EntryAddr, EvictionMeta, List, Pages};
 
 /// The number of frequency levels. They form a ring that starts at `lowest`.
 const LEVELS: usize = 64;
 /// The initial level rises by one after `AGING_FACTOR * entries` insertions.
-const PATIENCE: usize = 16;
+const AGING_FACTOR: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct Lfu {
@@ -17,9 +17,9 @@ pub(super) struct Lfu {
     /// The lowest level that may hold entries. It and `initial` are absolute, not modulo `LEVELS`.
     lowest: usize,
     /// The level of new entries.
-    first: usize,
+    initial: usize,
     /// The insertions since `initial` last rose.
-    came: usize,
+    insertions: usize,
     entries: usize,
 }
 
@@ -28,79 +28,83 @@ impl Lfu {
         Self {
             levels: vec![List::new(Chain::Queue); LEVELS],
             lowest: 0,
-            first: 0,
-            came: 0,
+            initial: 0,
+            insertions: 0,
             entries: 0,
         }
     }
 
-    fn push(&mut self, pages: &mut Pages, place: Place, level: usize) {
+    fn push(&mut self, pages: &mut Pages, addr: EntryAddr, level: usize) {
         let count = (level % LEVELS) as u8;
-        pages.set_standing(place, Standing { queue: 0, count });
-        self.levels[level % LEVELS].push(pages, place);
+        pages.set_eviction_meta(addr, EvictionMeta { queue: 0, count });
+        self.levels[level % LEVELS].push(pages, addr);
     }
 
     /// The absolute level of an entry.
-    fn level(&self, pages: &Pages, place: Place) -> usize {
-        let count = usize::from(pages.standing(place).count);
+    fn level(&self, pages: &Pages, addr: EntryAddr) -> usize {
+        let count = usize::from(pages.eviction_meta(addr).count);
         self.lowest + (count + LEVELS - self.lowest % LEVELS) % LEVELS
     }
 
-    fn rise(&mut self) {
-        self.came += 1;
-        if self.came >= PATIENCE * self.entries {
-            self.came = 0;
+    fn age(&mut self) {
+        self.insertions += 1;
+        if self.insertions >= AGING_FACTOR * self.entries {
+            self.insertions = 0;
             // The ring must have room for this level and one above it.
-            self.first = (self.first + 1).min(self.lowest + LEVELS - 2);
+            self.initial = (self.initial + 1).min(self.lowest + LEVELS - 2);
         }
     }
 }
 
 impl Policy for Lfu {
-    fn insert(&mut self, pages: &mut Pages, place: Place, _: u64) {
+    fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, _: u64) {
         self.entries += 1;
-        self.rise();
-        self.push(pages, place, self.first);
+        self.age();
+        self.push(pages, addr, self.initial);
     }
 
-    fn touch(&mut self, pages: &mut Pages, place: Place) {
-        let level = self.level(pages, place);
+    fn touch(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        let level = self.level(pages, addr);
         let next = (level + 1).min(self.lowest + LEVELS - 1);
         if next != level {
-            self.levels[level % LEVELS].remove(pages, place);
-            self.push(pages, place, next);
+            self.levels[level % LEVELS].remove(pages, addr);
+            self.push(pages, addr, next);
         }
     }
 
-    fn remove(&mut self, pages: &mut Pages, place: Place) {
-        let level = usize::from(pages.standing(place).count);
-        self.levels[level].remove(pages, place);
+    fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        let level = usize::from(pages.eviction_meta(addr).count);
+        self.levels[level].remove(pages, addr);
         self.entries -= 1;
     }
 
-    fn evict(&mut self, pages: &mut Pages, _: &dyn Fn(&Pages, Place) -> u64) -> Option<Place> {
+    fn evict(
+        &mut self,
+        pages: &mut Pages,
+        _: &dyn Fn(&Pages, EntryAddr) -> u64,
+    ) -> Option<EntryAddr> {
         if self.entries == 0 {
             return None;
         }
         // Skip empty levels, but not past the initial one, where new entries are inserted.
-        while self.levels[self.lowest % LEVELS].is_empty() && self.lowest < self.first {
+        while self.levels[self.lowest % LEVELS].is_empty() && self.lowest < self.initial {
             self.lowest += 1;
         }
         let levels = self.lowest..self.lowest + LEVELS;
-        let place = levels
+        let addr = levels
             .into_iter()
             .find_map(|level| self.levels[level % LEVELS].last())?;
-        self.remove(pages, place);
-        Some(place)
+        self.remove(pages, addr);
+        Some(addr)
     }
 
-    fn moved(&mut self, pages: &mut Pages, _: Place, to: Place) {
-        let level = usize::from(pages.standing(to).count);
+    fn moved(&mut self, pages: &mut Pages, _: EntryAddr, to: EntryAddr) {
+        let level = usize::from(pages.eviction_meta(to).count);
         self.levels[level].moved(pages, to);
     }
 
-    fn uses(&self, pages: &Pages, place: Place) -> Option<usize> {
-        Some(self.level(pages, place) - self.lowest)
+    fn frequency(&self, pages: &Pages, addr: EntryAddr) -> Option<usize> {
+        Some(self.level(pages, addr) - self.lowest)
     }
 
     fn size(&self) -> usize {

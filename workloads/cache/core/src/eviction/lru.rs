@@ -1,7 +1,7 @@
 //! LRU: evicts the least recently used entry.
 
 use super::Policy;
-use crate::memory::{Chain, List, Pages, Place};
+use crate::memory::{Chain, EntryAddr, List, Pages};
 
 #[derive(Debug)]
 pub(super) struct Lru(List);
@@ -13,28 +13,32 @@ impl Lru {
 }
 
 impl Policy for Lru {
-    fn insert(&mut self, pages: &mut Pages, place: Place, _: u64) {
-        self.0.push(pages, place);
+    fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, _: u64) {
+        self.0.push(pages, addr);
     }
 
-    fn touch(&mut self, pages: &mut Pages, place: Place) {
-        if self.0.first() != Some(place) {
-            self.0.remove(pages, place);
-            self.0.push(pages, place);
+    fn touch(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        if self.0.first() != Some(addr) {
+            self.0.remove(pages, addr);
+            self.0.push(pages, addr);
         }
     }
 
-    fn remove(&mut self, pages: &mut Pages, place: Place) {
-        self.0.remove(pages, place);
+    fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        self.0.remove(pages, addr);
     }
 
-    fn evict(&mut self, pages: &mut Pages, _: &dyn Fn(&Pages, Place) -> u64) -> Option<Place> {
+    fn evict(
+        &mut self,
+        pages: &mut Pages,
+        _: &dyn Fn(&Pages, EntryAddr) -> u64,
+    ) -> Option<EntryAddr> {
         let victim = self.0.last()?;
         self.0.remove(pages, victim);
         Some(victim)
     }
 
-    fn moved(&mut self, pages: &mut Pages, _: Place, to: Place) {
+    fn moved(&mut self, pages: &mut Pages, _: EntryAddr, to: EntryAddr) {
         self.0.moved(pages, to);
     }
 

@@ -1,9 +1,9 @@
 //! Eviction policies.
 
-#[cfg(test)]
-mod agreement;
 mod arc;
 mod ghost;
+#[cfg(test)]
+mod hit_ratio_tests;
 mod lfu;
 mod lru;
 mod s3fifo;
@@ -12,7 +12,7 @@ mod sieve;
 use std::fmt;
 use std::str::FromStr;
 
-use crate::memory::{Pages, Place};
+use crate::memory::{EntryAddr, Pages};
 
 /// The eviction policy (`maxmemory-policy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -72,25 +72,29 @@ impl FromStr for Eviction {
 /// An eviction policy. It links all entries into its own [`crate::memory::List`]s, and stores its metadata in the entries.
 pub(crate) trait Policy: fmt::Debug + Send {
     /// Announces a new key, before any eviction that makes room for it.
-    fn expect(&mut self, _hash: u64) {}
+    fn before_insert(&mut self, _hash: u64) {}
 
     /// Adds a new entry whose key has this hash.
-    fn insert(&mut self, pages: &mut Pages, place: Place, hash: u64);
+    fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, hash: u64);
 
     /// Records a read or an overwrite.
-    fn touch(&mut self, pages: &mut Pages, place: Place);
+    fn touch(&mut self, pages: &mut Pages, addr: EntryAddr);
 
     /// Removes an entry that is deleted or has expired.
-    fn remove(&mut self, pages: &mut Pages, place: Place);
+    fn remove(&mut self, pages: &mut Pages, addr: EntryAddr);
 
     /// Chooses a victim and unlinks it. `hash` returns the hash of an entry's key.
-    fn evict(&mut self, pages: &mut Pages, hash: &dyn Fn(&Pages, Place) -> u64) -> Option<Place>;
+    fn evict(
+        &mut self,
+        pages: &mut Pages,
+        hash: &dyn Fn(&Pages, EntryAddr) -> u64,
+    ) -> Option<EntryAddr>;
 
     /// Relinks an entry that was moved with its links and metadata. The chunk size may have changed.
-    fn moved(&mut self, pages: &mut Pages, from: Place, to: Place);
+    fn moved(&mut self, pages: &mut Pages, from: EntryAddr, to: EntryAddr);
 
     /// An entry's recent access frequency, if the policy tracks it.
-    fn uses(&self, _pages: &Pages, _place: Place) -> Option<usize> {
+    fn frequency(&self, _pages: &Pages, _addr: EntryAddr) -> Option<usize> {
         None
     }
 

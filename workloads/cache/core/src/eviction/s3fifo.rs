@@ -4,116 +4,121 @@
 //! others are evicted into the ghost queue, and a ghost hit is inserted directly into the main queue. An entry of the main queue
 //! that was read is reinserted. So a read only increments a counter, up to 3, in the entry that it touches anyway.
 
-use super::{Policy, ghost::Ghost};
-use crate::memory::{Chain, List, Pages, Place, Standing};
+use super::{Policy, ghost::GhostQueue};
+use crate::memory::{Chain, EntryAddr, EvictionMeta, List, Pages};
 
 const SMALL: u8 = 0;
 const MAIN: u8 = 1;
 /// The cap of the access counter.
-const MOST: u8 = 3;
+const MAX_FREQUENCY: u8 = 3;
 /// The reads needed to move from the small queue to the main queue.
-const ENOUGH: u8 = 2;
+const PROMOTION_THRESHOLD: u8 = 2;
 
 #[derive(Debug)]
 pub(super) struct S3Fifo {
     queues: [List; 2],
     /// The bytes of each queue's entries.
-    weights: [usize; 2],
-    ghost: Ghost,
+    queue_bytes: [usize; 2],
+    ghost: GhostQueue,
     /// Whether the key that is about to be inserted was in the ghost queue.
-    returns: bool,
+    ghost_hit: bool,
 }
 
 impl S3Fifo {
     pub fn new() -> Self {
         Self {
             queues: [List::new(Chain::Queue); 2],
-            weights: [0; 2],
-            ghost: Ghost::default(),
-            returns: false,
+            queue_bytes: [0; 2],
+            ghost: GhostQueue::default(),
+            ghost_hit: false,
         }
     }
 
-    fn push(&mut self, pages: &mut Pages, place: Place, queue: u8, count: u8) {
-        pages.set_standing(place, Standing { queue, count });
-        self.queues[usize::from(queue)].push(pages, place);
-        self.weights[usize::from(queue)] += pages.size(place);
+    fn push(&mut self, pages: &mut Pages, addr: EntryAddr, queue: u8, count: u8) {
+        pages.set_eviction_meta(addr, EvictionMeta { queue, count });
+        self.queues[usize::from(queue)].push(pages, addr);
+        self.queue_bytes[usize::from(queue)] += pages.size(addr);
     }
 
     /// The ghost queue's length: nine tenths of the number of entries.
-    fn memory(&self) -> usize {
+    fn ghost_capacity(&self) -> usize {
         let entries = self.queues[0].len() + self.queues[1].len();
         entries - entries / 10
     }
 
-    fn tenth(&self) -> usize {
-        (self.weights[0] + self.weights[1]) / 10
+    fn small_target_bytes(&self) -> usize {
+        (self.queue_bytes[0] + self.queue_bytes[1]) / 10
     }
 
     fn evict_small(
         &mut self,
         pages: &mut Pages,
-        hash: &dyn Fn(&Pages, Place) -> u64,
-    ) -> Option<Place> {
-        while let Some(place) = self.queues[usize::from(SMALL)].last() {
-            let read = pages.standing(place).count >= ENOUGH;
-            self.remove(pages, place);
-            if !read {
-                self.ghost.insert(hash(pages, place));
-                return Some(place);
+        hash: &dyn Fn(&Pages, EntryAddr) -> u64,
+    ) -> Option<EntryAddr> {
+        while let Some(addr) = self.queues[usize::from(SMALL)].last() {
+            let promote = pages.eviction_meta(addr).count >= PROMOTION_THRESHOLD;
+            self.remove(pages, addr);
+            if !promote {
+                self.ghost.insert(hash(pages, addr));
+                return Some(addr);
             }
-            self.push(pages, place, MAIN, 0);
+            self.push(pages, addr, MAIN, 0);
         }
         None
     }
 
-    fn evict_main(&mut self, pages: &mut Pages) -> Option<Place> {
+    fn evict_main(&mut self, pages: &mut Pages) -> Option<EntryAddr> {
         loop {
-            let place = self.queues[usize::from(MAIN)].last()?;
-            let count = pages.standing(place).count;
-            self.remove(pages, place);
+            let addr = self.queues[usize::from(MAIN)].last()?;
+            let count = pages.eviction_meta(addr).count;
+            self.remove(pages, addr);
             match count.checked_sub(1) {
-                None => return Some(place),
-                Some(count) => self.push(pages, place, MAIN, count),
+                None => return Some(addr),
+                Some(count) => self.push(pages, addr, MAIN, count),
             }
         }
     }
 }
 
 impl Policy for S3Fifo {
-    fn expect(&mut self, hash: u64) {
-        self.returns = self.ghost.remove(hash, self.memory());
+    fn before_insert(&mut self, hash: u64) {
+        self.ghost_hit = self.ghost.remove(hash, self.ghost_capacity());
     }
 
-    fn insert(&mut self, pages: &mut Pages, place: Place, _: u64) {
+    fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, _: u64) {
         // Before the first eviction, entries beyond the small queue's share go to the main queue.
-        let is_filling = self.ghost.size() == 0 && self.weights[usize::from(SMALL)] > self.tenth();
-        let queue = if std::mem::take(&mut self.returns) || is_filling {
+        let is_filling = self.ghost.size() == 0
+            && self.queue_bytes[usize::from(SMALL)] > self.small_target_bytes();
+        let queue = if std::mem::take(&mut self.ghost_hit) || is_filling {
             MAIN
         } else {
             SMALL
         };
-        self.push(pages, place, queue, 0);
+        self.push(pages, addr, queue, 0);
     }
 
-    fn touch(&mut self, pages: &mut Pages, place: Place) {
-        let standing = pages.standing(place);
-        if standing.count < MOST {
+    fn touch(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        let standing = pages.eviction_meta(addr);
+        if standing.count < MAX_FREQUENCY {
             let count = standing.count + 1;
-            pages.set_standing(place, Standing { count, ..standing });
+            pages.set_eviction_meta(addr, EvictionMeta { count, ..standing });
         }
     }
 
-    fn remove(&mut self, pages: &mut Pages, place: Place) {
-        let queue = usize::from(pages.standing(place).queue);
-        self.queues[queue].remove(pages, place);
-        self.weights[queue] -= pages.size(place);
+    fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        let queue = usize::from(pages.eviction_meta(addr).queue);
+        self.queues[queue].remove(pages, addr);
+        self.queue_bytes[queue] -= pages.size(addr);
     }
 
-    fn evict(&mut self, pages: &mut Pages, hash: &dyn Fn(&Pages, Place) -> u64) -> Option<Place> {
-        self.ghost.fit(self.memory());
-        let is_large = self.weights[usize::from(SMALL)] < self.tenth();
-        let victim = match is_large {
+    fn evict(
+        &mut self,
+        pages: &mut Pages,
+        hash: &dyn Fn(&Pages, EntryAddr) -> u64,
+    ) -> Option<EntryAddr> {
+        self.ghost.resize(self.ghost_capacity());
+        let main_over_target = self.queue_bytes[usize::from(SMALL)] < self.small_target_bytes();
+        let victim = match main_over_target {
             true => self.evict_main(pages),
             false => self.evict_small(pages, hash),
         };
@@ -122,11 +127,11 @@ impl Policy for S3Fifo {
             .or_else(|| self.evict_small(pages, hash))
     }
 
-    fn moved(&mut self, pages: &mut Pages, from: Place, to: Place) {
-        let queue = usize::from(pages.standing(to).queue);
+    fn moved(&mut self, pages: &mut Pages, from: EntryAddr, to: EntryAddr) {
+        let queue = usize::from(pages.eviction_meta(to).queue);
         self.queues[queue].moved(pages, to);
-        self.weights[queue] += pages.size(to);
-        self.weights[queue] -= pages.size(from);
+        self.queue_bytes[queue] += pages.size(to);
+        self.queue_bytes[queue] -= pages.size(from);
     }
 
     fn size(&self) -> usize {

@@ -2,13 +2,13 @@
 //! bit of each entry that it passes, and evicts the first entry without one.
 
 use super::Policy;
-use crate::memory::{Chain, List, Pages, Place, Standing};
+use crate::memory::{Chain, EntryAddr, EvictionMeta, List, Pages};
 
 #[derive(Debug)]
 pub(super) struct Sieve {
     queue: List,
     /// The hand's position; `None` means the oldest entry.
-    hand: Option<Place>,
+    hand: Option<EntryAddr>,
 }
 
 impl Sieve {
@@ -20,48 +20,52 @@ impl Sieve {
     }
 }
 
-fn mark(pages: &mut Pages, place: Place, used: bool) {
-    pages.set_standing(
-        place,
-        Standing {
+fn mark(pages: &mut Pages, addr: EntryAddr, visited: bool) {
+    pages.set_eviction_meta(
+        addr,
+        EvictionMeta {
             queue: 0,
-            count: used.into(),
+            count: visited.into(),
         },
     );
 }
 
 impl Policy for Sieve {
-    fn insert(&mut self, pages: &mut Pages, place: Place, _: u64) {
-        mark(pages, place, false);
-        self.queue.push(pages, place);
+    fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, _: u64) {
+        mark(pages, addr, false);
+        self.queue.push(pages, addr);
     }
 
-    fn touch(&mut self, pages: &mut Pages, place: Place) {
-        if pages.standing(place).count == 0 {
-            mark(pages, place, true);
+    fn touch(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        if pages.eviction_meta(addr).count == 0 {
+            mark(pages, addr, true);
         }
     }
 
-    fn remove(&mut self, pages: &mut Pages, place: Place) {
-        if self.hand == Some(place) {
-            self.hand = self.queue.newer(pages, place);
+    fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        if self.hand == Some(addr) {
+            self.hand = self.queue.newer(pages, addr);
         }
-        self.queue.remove(pages, place);
+        self.queue.remove(pages, addr);
     }
 
-    fn evict(&mut self, pages: &mut Pages, _: &dyn Fn(&Pages, Place) -> u64) -> Option<Place> {
+    fn evict(
+        &mut self,
+        pages: &mut Pages,
+        _: &dyn Fn(&Pages, EntryAddr) -> u64,
+    ) -> Option<EntryAddr> {
         loop {
-            let place = self.hand.or(self.queue.last())?;
-            self.hand = self.queue.newer(pages, place);
-            if pages.standing(place).count == 0 {
-                self.queue.remove(pages, place);
-                return Some(place);
+            let addr = self.hand.or(self.queue.last())?;
+            self.hand = self.queue.newer(pages, addr);
+            if pages.eviction_meta(addr).count == 0 {
+                self.queue.remove(pages, addr);
+                return Some(addr);
             }
-            mark(pages, place, false);
+            mark(pages, addr, false);
         }
     }
 
-    fn moved(&mut self, pages: &mut Pages, from: Place, to: Place) {
+    fn moved(&mut self, pages: &mut Pages, from: EntryAddr, to: EntryAddr) {
         if self.hand == Some(from) {
             self.hand = Some(to);
         }

@@ -1,13 +1,13 @@
 //! The memory layout of an entry: a 16-byte header, 16 more bytes if it can expire, the key and the value.
 
-use super::pages::LARGEST;
-use super::{Pages, Place};
+use super::pages::MAX_CHUNK;
+use super::{EntryAddr, Pages};
 use crate::Millis;
 
 const NEXT: usize = 0;
 const PREVIOUS: usize = 4;
 const FLAGS: usize = 8;
-const STANDING: usize = 9;
+const EVICTION_META: usize = 9;
 const KEY_LENGTH: usize = 10;
 const VALUE_LENGTH: usize = 12;
 const HEADER: usize = 16;
@@ -19,13 +19,13 @@ const HEADER_WITH_EXPIRY: usize = 32;
 
 /// With this bit, the value length field also holds the last access time. Values in shared pages are short enough for that.
 /// An entry with a dedicated page keeps the time in the page.
-const TIMED: u32 = 1 << 31;
+const HAS_ACCESS_TIME: u32 = 1 << 31;
 /// The width of the length in that case.
-const SHORT: u32 = 14;
-const _: () = assert!(LARGEST - HEADER < 1 << SHORT);
+const SHORT_LENGTH_BITS: u32 = 14;
+const _: () = assert!(MAX_CHUNK - HEADER < 1 << SHORT_LENGTH_BITS);
 /// The access clock has a resolution of 16 s and wraps after 24 days.
-const STEP: u32 = 14;
-const STEPS: u32 = (1 << 17) - 1;
+const CLOCK_SHIFT: u32 = 14;
+const CLOCK_MASK: u32 = (1 << 17) - 1;
 
 const LIVE: u8 = 0x80;
 const MAY_EXPIRE: u8 = 0x40;
@@ -66,7 +66,7 @@ impl Kind {
 
 /// The header fields that determine an entry's size and interpretation.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Layout {
+pub(crate) struct EntryLayout {
     pub kind: Kind,
     pub database: u8,
     pub key: usize,
@@ -74,11 +74,11 @@ pub(crate) struct Layout {
     pub expires: Option<Millis>,
 }
 
-impl Layout {
+impl EntryLayout {
     /// The maximum key length.
-    pub const KEY: usize = u16::MAX as usize;
+    pub const MAX_KEY_LEN: usize = u16::MAX as usize;
     /// The latest representable expiry. Later ones are clamped to it.
-    const LAST: Millis = (1 << 48) - 1;
+    const MAX_EXPIRY: Millis = (1 << 48) - 1;
 
     fn header(&self) -> usize {
         match self.expires {
@@ -103,7 +103,7 @@ impl Layout {
         chunk[KEY_LENGTH..][..2].copy_from_slice(&(self.key as u16).to_le_bytes());
         chunk[VALUE_LENGTH..][..4].copy_from_slice(&(self.value as u32).to_le_bytes());
         if let Some(expires) = self.expires {
-            let word = expires.min(Self::LAST) << 16;
+            let word = expires.min(Self::MAX_EXPIRY) << 16;
             chunk[EXPIRY..][..8].copy_from_slice(&word.to_le_bytes());
         }
         let (key_to, rest) = chunk[self.header()..].split_at_mut(self.key);
@@ -163,13 +163,13 @@ impl<'a> Entry<'a> {
 
     #[inline]
     pub fn value(self) -> &'a [u8] {
-        &self.0[self.start() + self.key_length()..][..length(word(self.0, VALUE_LENGTH))]
+        &self.0[self.start() + self.key_length()..][..length(read_u32(self.0, VALUE_LENGTH))]
     }
 
     #[inline]
     pub fn expires(self) -> Option<Millis> {
         match self.may_expire() {
-            true => Some(long(self.0, EXPIRY) >> 16).filter(|at| *at != 0),
+            true => Some(read_u64(self.0, EXPIRY) >> 16).filter(|at| *at != 0),
             false => None,
         }
     }
@@ -185,8 +185,8 @@ impl<'a> Entry<'a> {
         self.start() + self.key_length() + self.value().len()
     }
 
-    pub fn layout(self) -> Layout {
-        Layout {
+    pub fn layout(self) -> EntryLayout {
+        EntryLayout {
             kind: self.kind(),
             database: self.database(),
             key: self.key_length(),
@@ -196,26 +196,26 @@ impl<'a> Entry<'a> {
     }
 }
 
-fn word(chunk: &[u8], at: usize) -> u32 {
+fn read_u32(chunk: &[u8], at: usize) -> u32 {
     u32::from_le_bytes([chunk[at], chunk[at + 1], chunk[at + 2], chunk[at + 3]])
 }
 
 /// Extracts the length from the value length field.
 fn length(word: u32) -> usize {
-    let bits = if word & TIMED == 0 {
+    let bits = if word & HAS_ACCESS_TIME == 0 {
         u32::MAX
     } else {
-        (1 << SHORT) - 1
+        (1 << SHORT_LENGTH_BITS) - 1
     };
     (word & bits) as usize
 }
 
-fn step(now: Millis) -> u32 {
-    (now >> STEP) as u32 & STEPS
+fn lru_clock(now: Millis) -> u32 {
+    (now >> CLOCK_SHIFT) as u32 & CLOCK_MASK
 }
 
-fn long(chunk: &[u8], at: usize) -> u64 {
-    u64::from(word(chunk, at + 4)) << 32 | u64::from(word(chunk, at))
+fn read_u64(chunk: &[u8], at: usize) -> u64 {
+    u64::from(read_u32(chunk, at + 4)) << 32 | u64::from(read_u32(chunk, at))
 }
 
 /// The two intrusive lists that an entry can be in.
@@ -245,115 +245,115 @@ impl Chain {
 
 /// An entry's eviction metadata: its queue (2 bits) and a policy-specific counter (6 bits).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct EvictionMeta {
     pub queue: u8,
     pub count: u8,
 }
 
 impl Pages {
     #[inline]
-    pub fn entry(&self, place: Place) -> Entry<'_> {
-        Entry(self.chunk(place))
+    pub fn entry(&self, addr: EntryAddr) -> Entry<'_> {
+        Entry(self.chunk(addr))
     }
 
     /// The value, for modification in place.
-    pub fn value_mut(&mut self, place: Place) -> &mut [u8] {
-        let entry = self.entry(place);
+    pub fn value_mut(&mut self, addr: EntryAddr) -> &mut [u8] {
+        let entry = self.entry(addr);
         let (start, length) = (entry.start() + entry.key_length(), entry.value().len());
-        &mut self.chunk_mut(place)[start..][..length]
+        &mut self.chunk_mut(addr)[start..][..length]
     }
 
     /// Sets the value's length. The chunk must be large enough. Added bytes have arbitrary contents.
-    pub fn set_value_length(&mut self, place: Place, new: usize) {
-        let word = word(self.chunk(place), VALUE_LENGTH);
+    pub fn set_value_length(&mut self, addr: EntryAddr, new: usize) {
+        let word = read_u32(self.chunk(addr), VALUE_LENGTH);
         let word = word - length(word) as u32 + new as u32;
-        self.chunk_mut(place)[VALUE_LENGTH..][..4].copy_from_slice(&word.to_le_bytes());
+        self.chunk_mut(addr)[VALUE_LENGTH..][..4].copy_from_slice(&word.to_le_bytes());
     }
 
     /// Records the access time.
     #[inline]
-    pub fn used(&mut self, place: Place, now: Millis) {
-        let now = step(now);
-        if let Some(used) = self.used_alone(place) {
+    pub fn record_access(&mut self, addr: EntryAddr, now: Millis) {
+        let now = lru_clock(now);
+        if let Some(used) = self.dedicated_access_time(addr) {
             *used = now;
             return;
         }
-        let before = word(self.chunk(place), VALUE_LENGTH);
-        let after = TIMED | now << SHORT | length(before) as u32;
+        let before = read_u32(self.chunk(addr), VALUE_LENGTH);
+        let after = HAS_ACCESS_TIME | now << SHORT_LENGTH_BITS | length(before) as u32;
         if after != before {
-            self.chunk_mut(place)[VALUE_LENGTH..][..4].copy_from_slice(&after.to_le_bytes());
+            self.chunk_mut(addr)[VALUE_LENGTH..][..4].copy_from_slice(&after.to_le_bytes());
         }
     }
 
     /// A lower bound on the time since the last access.
-    pub fn idle(&mut self, place: Place, now: Millis) -> Millis {
-        let used = match self.used_alone(place) {
+    pub fn idle_time(&mut self, addr: EntryAddr, now: Millis) -> Millis {
+        let used = match self.dedicated_access_time(addr) {
             Some(used) => *used,
-            None => word(self.chunk(place), VALUE_LENGTH) >> SHORT & STEPS,
+            None => read_u32(self.chunk(addr), VALUE_LENGTH) >> SHORT_LENGTH_BITS & CLOCK_MASK,
         };
-        match step(now).wrapping_sub(used) & STEPS {
+        match lru_clock(now).wrapping_sub(used) & CLOCK_MASK {
             // The clock may have been set back slightly.
-            0 | STEPS => 0,
-            steps => (u64::from(steps - 1) << STEP) + now % (1 << STEP),
+            0 | CLOCK_MASK => 0,
+            steps => (u64::from(steps - 1) << CLOCK_SHIFT) + now % (1 << CLOCK_SHIFT),
         }
     }
 
     /// Sets the expiry in place. Returns false if the header has no room for one.
-    pub fn set_expires(&mut self, place: Place, at: Option<Millis>) -> bool {
-        let has_room = self.entry(place).may_expire();
+    pub fn set_expires(&mut self, addr: EntryAddr, at: Option<Millis>) -> bool {
+        let has_room = self.entry(addr).may_expire();
         if has_room {
-            let word = at.map_or(0, |at| at.min(Layout::LAST) << 16);
-            self.chunk_mut(place)[EXPIRY..][..8].copy_from_slice(&word.to_le_bytes());
+            let word = at.map_or(0, |at| at.min(EntryLayout::MAX_EXPIRY) << 16);
+            self.chunk_mut(addr)[EXPIRY..][..8].copy_from_slice(&word.to_le_bytes());
         }
         has_room || at.is_none()
     }
 
     /// The entry's timing wheel bucket.
-    pub fn bucket(&self, place: Place) -> u16 {
-        word(self.chunk(place), EXPIRY) as u16
+    pub fn bucket(&self, addr: EntryAddr) -> u16 {
+        read_u32(self.chunk(addr), EXPIRY) as u16
     }
 
-    pub fn set_bucket(&mut self, place: Place, bucket: u16) {
-        self.chunk_mut(place)[EXPIRY..][..2].copy_from_slice(&bucket.to_le_bytes());
+    pub fn set_bucket(&mut self, addr: EntryAddr, bucket: u16) {
+        self.chunk_mut(addr)[EXPIRY..][..2].copy_from_slice(&bucket.to_le_bytes());
     }
 
     /// Copies the eviction links and metadata to another chunk.
-    pub fn inherit(&mut self, from: Place, to: Place) {
+    pub fn copy_eviction_state(&mut self, from: EntryAddr, to: EntryAddr) {
         let mut kept = [0; HEADER];
         kept.copy_from_slice(&self.chunk(from)[..HEADER]);
         let chunk = self.chunk_mut(to);
         chunk[..FLAGS].copy_from_slice(&kept[..FLAGS]);
-        chunk[STANDING] = kept[STANDING];
+        chunk[EVICTION_META] = kept[EVICTION_META];
     }
 
     #[inline]
-    pub fn standing(&self, place: Place) -> Standing {
-        let byte = self.chunk(place)[STANDING];
-        Standing {
+    pub fn eviction_meta(&self, addr: EntryAddr) -> EvictionMeta {
+        let byte = self.chunk(addr)[EVICTION_META];
+        EvictionMeta {
             queue: byte & 3,
             count: byte >> 2,
         }
     }
 
     #[inline]
-    pub fn set_standing(&mut self, place: Place, standing: Standing) {
-        self.chunk_mut(place)[STANDING] = standing.queue | standing.count << 2;
+    pub fn set_eviction_meta(&mut self, addr: EntryAddr, meta: EvictionMeta) {
+        self.chunk_mut(addr)[EVICTION_META] = meta.queue | meta.count << 2;
     }
 
-    pub fn next(&self, chain: Chain, place: Place) -> Place {
-        Place::from_bits(word(self.chunk(place), chain.next()))
+    pub fn next(&self, chain: Chain, addr: EntryAddr) -> EntryAddr {
+        EntryAddr::from_bits(read_u32(self.chunk(addr), chain.next()))
     }
 
-    pub fn previous(&self, chain: Chain, place: Place) -> Place {
-        Place::from_bits(word(self.chunk(place), chain.previous()))
+    pub fn previous(&self, chain: Chain, addr: EntryAddr) -> EntryAddr {
+        EntryAddr::from_bits(read_u32(self.chunk(addr), chain.previous()))
     }
 
-    pub fn set_next(&mut self, chain: Chain, place: Place, next: Place) {
-        self.chunk_mut(place)[chain.next()..][..4].copy_from_slice(&next.bits().to_le_bytes());
+    pub fn set_next(&mut self, chain: Chain, addr: EntryAddr, next: EntryAddr) {
+        self.chunk_mut(addr)[chain.next()..][..4].copy_from_slice(&next.bits().to_le_bytes());
     }
 
-    pub fn set_previous(&mut self, chain: Chain, place: Place, previous: Place) {
-        self.chunk_mut(place)[chain.previous()..][..4]
+    pub fn set_previous(&mut self, chain: Chain, addr: EntryAddr, previous: EntryAddr) {
+        self.chunk_mut(addr)[chain.previous()..][..4]
             .copy_from_slice(&previous.bits().to_le_bytes());
     }
 }

@@ -81,7 +81,7 @@ impl<'a> Iterator for Fields<'a> {
     }
 }
 
-fn write_number(out: &mut Vec<u8>, mut number: usize) {
+fn write_varint(out: &mut Vec<u8>, mut number: usize) {
     while number >= 0x80 {
         out.push(number as u8 | 0x80);
         number >>= 7;
@@ -91,18 +91,18 @@ fn write_number(out: &mut Vec<u8>, mut number: usize) {
 
 /// Appends a field's name.
 pub(crate) fn write_name(out: &mut Vec<u8>, name: &[u8]) {
-    write_number(out, name.len() << 1);
+    write_varint(out, name.len() << 1);
     out.extend_from_slice(name);
 }
 
 /// Appends a field's value.
 pub(crate) fn write_value(out: &mut Vec<u8>, value: &[u8]) {
-    write_number(out, value.len());
+    write_varint(out, value.len());
     out.extend_from_slice(value);
 }
 
 /// A field's first byte with the tombstone bit set.
-pub(crate) fn deleted(first: u8) -> u8 {
+pub(crate) fn tombstone(first: u8) -> u8 {
     first | 1
 }
 
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_found_where_they_lie() {
+    fn fields_are_found_with_their_ranges() {
         let mut bytes = Vec::new();
         let long = vec![b'x'; 300];
         for (name, value) in [(&b"a"[..], &b"1"[..]), (b"", b"empty"), (&long, b"")] {
@@ -127,7 +127,7 @@ mod tests {
         );
         assert_eq!(find(&bytes, &long).unwrap().value, b"");
         assert_eq!((find(&bytes, b"b"), fields(&bytes).count()), (None, 3));
-        bytes[4] = deleted(bytes[4]);
+        bytes[4] = tombstone(bytes[4]);
         assert_eq!((find(&bytes, b""), fields(&bytes).count()), (None, 2));
     }
 

@@ -1,13 +1,13 @@
 //! An intrusive doubly linked list of entries.
 
-use super::{Chain, Pages, Place};
+use super::{Chain, EntryAddr, Pages};
 
 /// A list of entries. An entry is in at most one list per [`Chain`], and the caller knows which.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct List {
     chain: Chain,
-    first: Place,
-    last: Place,
+    first: EntryAddr,
+    last: EntryAddr,
     length: usize,
 }
 
@@ -15,8 +15,8 @@ impl List {
     pub const fn new(chain: Chain) -> Self {
         Self {
             chain,
-            first: Place::NONE,
-            last: Place::NONE,
+            first: EntryAddr::NONE,
+            last: EntryAddr::NONE,
             length: 0,
         }
     }
@@ -30,37 +30,37 @@ impl List {
     }
 
     /// The newest entry.
-    pub fn first(&self) -> Option<Place> {
+    pub fn first(&self) -> Option<EntryAddr> {
         self.first.some()
     }
 
     /// The oldest entry.
-    pub fn last(&self) -> Option<Place> {
+    pub fn last(&self) -> Option<EntryAddr> {
         self.last.some()
     }
 
     /// The next newer entry.
-    pub fn newer(&self, pages: &Pages, place: Place) -> Option<Place> {
-        pages.previous(self.chain, place).some()
+    pub fn newer(&self, pages: &Pages, addr: EntryAddr) -> Option<EntryAddr> {
+        pages.previous(self.chain, addr).some()
     }
 
     /// Inserts an entry at the front.
-    pub fn push(&mut self, pages: &mut Pages, place: Place) {
-        pages.set_previous(self.chain, place, Place::NONE);
-        pages.set_next(self.chain, place, self.first);
+    pub fn push(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        pages.set_previous(self.chain, addr, EntryAddr::NONE);
+        pages.set_next(self.chain, addr, self.first);
         match self.first.some() {
-            Some(first) => pages.set_previous(self.chain, first, place),
-            None => self.last = place,
+            Some(first) => pages.set_previous(self.chain, first, addr),
+            None => self.last = addr,
         }
-        self.first = place;
+        self.first = addr;
         self.length += 1;
     }
 
     /// Unlinks an entry.
-    pub fn remove(&mut self, pages: &mut Pages, place: Place) {
+    pub fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
         let (previous, next) = (
-            pages.previous(self.chain, place),
-            pages.next(self.chain, place),
+            pages.previous(self.chain, addr),
+            pages.next(self.chain, addr),
         );
         match previous.some() {
             Some(previous) => pages.set_next(self.chain, previous, next),
@@ -74,7 +74,7 @@ impl List {
     }
 
     /// Updates the neighbours of an entry that was moved together with its links.
-    pub fn moved(&mut self, pages: &mut Pages, to: Place) {
+    pub fn moved(&mut self, pages: &mut Pages, to: EntryAddr) {
         match pages.previous(self.chain, to).some() {
             Some(previous) => pages.set_next(self.chain, previous, to),
             None => self.first = to,

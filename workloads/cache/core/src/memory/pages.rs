@@ -9,29 +9,29 @@ use std::collections::BTreeMap;
 /// The size of a shared page.
 pub(crate) const PAGE: usize = 64 * 1024;
 /// The alignment of chunks, and the unit of offsets within a page.
-const GRAIN: usize = 16;
+const ALIGN: usize = 16;
 /// The used part of a page. The system allocator puts a header in front, so the last unit would touch one more OS page.
-const CUT: usize = PAGE - GRAIN;
+const USABLE: usize = PAGE - ALIGN;
 /// The largest chunk. Larger entries get a dedicated page.
-pub(super) const LARGEST: usize = CUT / 4 / GRAIN * GRAIN;
+pub(super) const MAX_CHUNK: usize = USABLE / 4 / ALIGN * ALIGN;
 /// Dedicated pages are rounded up to a multiple of this.
 const BLOCK: usize = 4096;
 /// The number of empty pages kept for reuse.
-const SPARE: usize = 8;
+const MAX_SPARE_PAGES: usize = 8;
 
 /// The address of an entry: a page number and an offset in units of `ALIGN`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Place(u32);
+pub(crate) struct EntryAddr(u32);
 
-impl Place {
+impl EntryAddr {
     /// The null address.
     pub const NONE: Self = Self(u32::MAX);
-    const GRAINS: u32 = (PAGE / GRAIN) as u32;
+    const UNITS_PER_PAGE: u32 = (PAGE / ALIGN) as u32;
     /// The number of addressable pages. The last page number is reserved for `NONE`.
-    const PAGES: u32 = u32::MAX / Self::GRAINS;
+    const MAX_PAGES: u32 = u32::MAX / Self::UNITS_PER_PAGE;
 
     fn new(page: u32, offset: usize) -> Self {
-        Self(page * Self::GRAINS + (offset / GRAIN) as u32)
+        Self(page * Self::UNITS_PER_PAGE + (offset / ALIGN) as u32)
     }
 
     pub fn from_bits(bits: u32) -> Self {
@@ -52,11 +52,11 @@ impl Place {
     }
 
     fn page(self) -> usize {
-        (self.0 / Self::GRAINS) as usize
+        (self.0 / Self::UNITS_PER_PAGE) as usize
     }
 
     fn offset(self) -> usize {
-        (self.0 % Self::GRAINS) as usize * GRAIN
+        (self.0 % Self::UNITS_PER_PAGE) as usize * ALIGN
     }
 }
 
@@ -64,26 +64,26 @@ impl Place {
 const SIZES: ([u16; 64], usize) = {
     let mut sizes = [0; 64];
     let (mut count, mut size) = (0, 32);
-    while size <= LARGEST {
-        let fitting = CUT / (CUT / size) / GRAIN * GRAIN;
+    while size <= MAX_CHUNK {
+        let fitting = USABLE / (USABLE / size) / ALIGN * ALIGN;
         sizes[count] = fitting as u16;
         count += 1;
         let next = fitting + fitting / 8;
-        size = next.next_multiple_of(GRAIN);
+        size = next.next_multiple_of(ALIGN);
     }
     (sizes, count)
 };
 const CLASSES: usize = SIZES.1;
 static CHUNK: [u16; 64] = SIZES.0;
 /// The class of dedicated pages.
-const ALONE: u8 = u8::MAX;
+const DEDICATED: u8 = u8::MAX;
 
 /// The smallest class that fits a size, by size in units of `ALIGN`.
-static CLASS_OF: [u8; LARGEST / GRAIN + 1] = {
-    let mut classes = [0; LARGEST / GRAIN + 1];
+static CLASS_OF: [u8; MAX_CHUNK / ALIGN + 1] = {
+    let mut classes = [0; MAX_CHUNK / ALIGN + 1];
     let (mut grains, mut class) = (0, 0);
     while grains < classes.len() {
-        if grains * GRAIN > SIZES.0[class] as usize {
+        if grains * ALIGN > SIZES.0[class] as usize {
             class += 1;
         }
         classes[grains] = class as u8;
@@ -94,9 +94,9 @@ static CLASS_OF: [u8; LARGEST / GRAIN + 1] = {
 
 fn class_of(bytes: usize) -> u8 {
     CLASS_OF
-        .get(bytes.div_ceil(GRAIN))
+        .get(bytes.div_ceil(ALIGN))
         .copied()
-        .unwrap_or(ALONE)
+        .unwrap_or(DEDICATED)
 }
 
 #[derive(Debug)]
@@ -110,26 +110,26 @@ struct Page {
     /// The offset of the first chunk that was never used.
     fresh: u16,
     /// The index in its class's `open` list; `u32::MAX` if the page is full.
-    listed: u32,
+    open_index: u32,
     /// The access time of a dedicated page's entry.
-    used: u32,
+    last_access: u32,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Class {
+struct SizeClass {
     /// The pages with free chunks.
     open: Vec<u32>,
     /// The number of free chunks in them.
     free: usize,
 }
 
-impl Class {
+impl SizeClass {
     fn size(class: u8) -> usize {
         usize::from(CHUNK[usize::from(class)])
     }
 
     fn chunks(class: u8) -> usize {
-        CUT / Self::size(class)
+        USABLE / Self::size(class)
     }
 }
 
@@ -140,11 +140,11 @@ pub(crate) struct Pages {
     /// Free page numbers.
     unused: Vec<u32>,
     spare: Vec<Box<[u8]>>,
-    classes: Vec<Class>,
+    classes: Vec<SizeClass>,
     /// One bit per class whose free chunks add up to a page.
-    loose: u64,
+    fragmented: u64,
     /// The number of dedicated pages by length.
-    alone: BTreeMap<usize, usize>,
+    dedicated: BTreeMap<usize, usize>,
     bytes: usize,
 }
 
@@ -154,9 +154,9 @@ impl Pages {
             pages: Vec::new(),
             unused: Vec::new(),
             spare: Vec::new(),
-            classes: vec![Class::default(); CLASSES],
-            loose: 0,
-            alone: BTreeMap::new(),
+            classes: vec![SizeClass::default(); CLASSES],
+            fragmented: 0,
+            dedicated: BTreeMap::new(),
             bytes: 0,
         }
     }
@@ -167,62 +167,64 @@ impl Pages {
     }
 
     /// The length of the largest dedicated page; 0 if there is none.
-    pub fn longest(&self) -> usize {
-        self.alone.last_key_value().map_or(0, |(length, _)| *length)
+    pub fn largest_dedicated(&self) -> usize {
+        self.dedicated
+            .last_key_value()
+            .map_or(0, |(length, _)| *length)
     }
 
     /// The bytes from an address to the end of its page.
     #[inline]
-    pub fn chunk(&self, place: Place) -> &[u8] {
-        &self.pages[place.page()].bytes[place.offset()..]
+    pub fn chunk(&self, addr: EntryAddr) -> &[u8] {
+        &self.pages[addr.page()].bytes[addr.offset()..]
     }
 
     /// The mutable version of [`Self::chunk`].
     #[inline]
-    pub fn chunk_mut(&mut self, place: Place) -> &mut [u8] {
-        &mut self.pages[place.page()].bytes[place.offset()..]
+    pub fn chunk_mut(&mut self, addr: EntryAddr) -> &mut [u8] {
+        &mut self.pages[addr.page()].bytes[addr.offset()..]
     }
 
     /// The capacity of the chunk at an address.
-    pub fn size(&self, place: Place) -> usize {
-        let page = &self.pages[place.page()];
+    pub fn size(&self, addr: EntryAddr) -> usize {
+        let page = &self.pages[addr.page()];
         match page.class {
-            ALONE => page.bytes.len(),
-            class => Class::size(class),
+            DEDICATED => page.bytes.len(),
+            class => SizeClass::size(class),
         }
     }
 
     /// The access time of an entry with a dedicated page.
     #[inline]
-    pub(super) fn used_alone(&mut self, place: Place) -> Option<&mut u32> {
-        let page = &mut self.pages[place.page()];
-        (page.class == ALONE).then_some(&mut page.used)
+    pub(super) fn dedicated_access_time(&mut self, addr: EntryAddr) -> Option<&mut u32> {
+        let page = &mut self.pages[addr.page()];
+        (page.class == DEDICATED).then_some(&mut page.last_access)
     }
 
     /// Whether this chunk is the right size for an entry of `bytes`.
-    pub fn suits(&self, place: Place, bytes: usize) -> bool {
-        let page = &self.pages[place.page()];
+    pub fn fits(&self, addr: EntryAddr, bytes: usize) -> bool {
+        let page = &self.pages[addr.page()];
         match (page.class, class_of(bytes)) {
             // An entry that shrinks below half of its page moves to a smaller one.
-            (ALONE, ALONE) => (page.bytes.len() / 2..=page.bytes.len()).contains(&bytes),
+            (DEDICATED, DEDICATED) => (page.bytes.len() / 2..=page.bytes.len()).contains(&bytes),
             (class, wanted) => class == wanted,
         }
     }
 
     /// Allocates a chunk, unless that would take all pages above `limit`. Its contents are arbitrary.
-    pub fn take(&mut self, bytes: usize, limit: usize) -> Option<Place> {
+    pub fn allocate(&mut self, bytes: usize, limit: usize) -> Option<EntryAddr> {
         let class = class_of(bytes);
-        let is_full = self.unused.is_empty() && self.pages.len() as u32 == Place::PAGES;
-        if class == ALONE {
+        let is_full = self.unused.is_empty() && self.pages.len() as u32 == EntryAddr::MAX_PAGES;
+        if class == DEDICATED {
             let size = bytes.next_multiple_of(BLOCK);
             if is_full || self.bytes() + size > limit {
                 return None;
             }
             self.bytes += size;
-            *self.alone.entry(size).or_default() += 1;
-            let number = self.page(vec![0; size].into_boxed_slice(), ALONE);
+            *self.dedicated.entry(size).or_default() += 1;
+            let number = self.add_page(vec![0; size].into_boxed_slice(), DEDICATED);
             self.pages[number as usize].live = 1;
-            return Some(Place::new(number, 0));
+            return Some(EntryAddr::new(number, 0));
         }
         if self.classes[usize::from(class)].open.is_empty() {
             if is_full {
@@ -236,22 +238,22 @@ impl Pages {
                     vec![0; PAGE].into_boxed_slice()
                 }
             };
-            let number = self.page(memory, class);
+            let number = self.add_page(memory, class);
             self.open(number);
-            self.classes[usize::from(class)].free += Class::chunks(class);
+            self.classes[usize::from(class)].free += SizeClass::chunks(class);
         }
-        Some(self.chunk_of(class))
+        Some(self.allocate_in_class(class))
     }
 
-    fn page(&mut self, bytes: Box<[u8]>, class: u8) -> u32 {
+    fn add_page(&mut self, bytes: Box<[u8]>, class: u8) -> u32 {
         let page = Page {
             bytes,
             class,
             live: 0,
             free: u16::MAX,
             fresh: 0,
-            listed: u32::MAX,
-            used: 0,
+            open_index: u32::MAX,
+            last_access: 0,
         };
         if let Some(number) = self.unused.pop() {
             self.pages[number as usize] = page;
@@ -264,67 +266,67 @@ impl Pages {
     fn open(&mut self, number: u32) {
         let page = &mut self.pages[number as usize];
         let open = &mut self.classes[usize::from(page.class)].open;
-        page.listed = open.len() as u32;
+        page.open_index = open.len() as u32;
         open.push(number);
     }
 
     fn close(&mut self, number: u32) {
         let page = &mut self.pages[number as usize];
-        let (class, at) = (usize::from(page.class), page.listed as usize);
-        page.listed = u32::MAX;
+        let (class, at) = (usize::from(page.class), page.open_index as usize);
+        page.open_index = u32::MAX;
         let open = &mut self.classes[class].open;
         open.swap_remove(at);
         if let Some(moved) = open.get(at) {
-            self.pages[*moved as usize].listed = at as u32;
+            self.pages[*moved as usize].open_index = at as u32;
         }
     }
 
     /// Allocates from an open page of this class. There must be one.
-    fn chunk_of(&mut self, class: u8) -> Place {
-        let size = Class::size(class);
+    fn allocate_in_class(&mut self, class: u8) -> EntryAddr {
+        let size = SizeClass::size(class);
         let state = &mut self.classes[usize::from(class)];
         let number = state.open[state.open.len() - 1];
         state.free -= 1;
-        self.weigh(class);
+        self.update_fragmented(class);
         let page = &mut self.pages[number as usize];
-        let grain = if page.free == u16::MAX {
+        let unit = if page.free == u16::MAX {
             let fresh = page.fresh;
-            page.fresh += (size / GRAIN) as u16;
+            page.fresh += (size / ALIGN) as u16;
             fresh
         } else {
             let free = page.free;
-            let at = usize::from(free) * GRAIN;
+            let at = usize::from(free) * ALIGN;
             page.free = u16::from_le_bytes([page.bytes[at], page.bytes[at + 1]]);
             free
         };
         page.live += 1;
-        if usize::from(page.live) == Class::chunks(class) {
+        if usize::from(page.live) == SizeClass::chunks(class) {
             self.close(number);
         }
-        Place::new(number, usize::from(grain) * GRAIN)
+        EntryAddr::new(number, usize::from(unit) * ALIGN)
     }
 
     /// Updates the class's bit in `fragmented`.
-    fn weigh(&mut self, class: u8) {
-        let loose = self.classes[usize::from(class)].free >= Class::chunks(class);
-        self.loose = self.loose & !(1 << class) | u64::from(loose) << class;
+    fn update_fragmented(&mut self, class: u8) {
+        let is_fragmented = self.classes[usize::from(class)].free >= SizeClass::chunks(class);
+        self.fragmented = self.fragmented & !(1 << class) | u64::from(is_fragmented) << class;
     }
 
     /// Frees a chunk.
-    pub fn give(&mut self, place: Place) {
-        let number = place.page() as u32;
-        let page = &mut self.pages[place.page()];
+    pub fn free(&mut self, addr: EntryAddr) {
+        let number = addr.page() as u32;
+        let page = &mut self.pages[addr.page()];
         let class = page.class;
         page.live -= 1;
-        if class == ALONE {
+        if class == DEDICATED {
             return self.release(number);
         }
-        let at = place.offset();
+        let at = addr.offset();
         page.bytes[at..at + 2].copy_from_slice(&page.free.to_le_bytes());
         super::entry::clear(&mut page.bytes[at..]);
-        page.free = (at / GRAIN) as u16;
+        page.free = (at / ALIGN) as u16;
         let empty = page.live == 0;
-        if page.listed == u32::MAX {
+        if page.open_index == u32::MAX {
             self.open(number);
         }
         self.classes[usize::from(class)].free += 1;
@@ -332,7 +334,7 @@ impl Pages {
             self.close(number);
             self.release(number);
         }
-        self.weigh(class);
+        self.update_fragmented(class);
     }
 
     /// Frees an empty page, or keeps it as a spare.
@@ -341,13 +343,13 @@ impl Pages {
         let memory = std::mem::take(&mut page.bytes);
         let class = page.class;
         self.unused.push(number);
-        if class != ALONE {
-            self.classes[usize::from(class)].free -= Class::chunks(class);
-            if self.spare.len() < SPARE {
+        if class != DEDICATED {
+            self.classes[usize::from(class)].free -= SizeClass::chunks(class);
+            if self.spare.len() < MAX_SPARE_PAGES {
                 return self.spare.push(memory);
             }
-        } else if let Some(count @ 2..) = self.alone.remove(&memory.len()) {
-            self.alone.insert(memory.len(), count - 1);
+        } else if let Some(count @ 2..) = self.dedicated.remove(&memory.len()) {
+            self.dedicated.insert(memory.len(), count - 1);
         }
         self.bytes -= memory.len();
     }
@@ -360,34 +362,34 @@ impl Pages {
 
     /// Empties the least used page of a fragmented class, and returns whether there was one. Calls `moved` with each entry's old
     /// and new address, so that references can be updated.
-    pub fn vacate(&mut self, mut moved: impl FnMut(&mut Self, Place, Place)) -> bool {
-        if self.loose == 0 {
+    pub fn defragment(&mut self, mut moved: impl FnMut(&mut Self, EntryAddr, EntryAddr)) -> bool {
+        if self.fragmented == 0 {
             return false;
         }
-        let class = self.loose.trailing_zeros() as u8;
+        let class = self.fragmented.trailing_zeros() as u8;
         let open = &self.classes[usize::from(class)].open;
         let live = |number: &&u32| self.pages[**number as usize].live;
         let Some(number) = open.iter().min_by_key(live).copied() else {
             return false;
         };
         self.close(number);
-        let free = Class::chunks(class) - usize::from(self.pages[number as usize].live);
+        let free = SizeClass::chunks(class) - usize::from(self.pages[number as usize].live);
         self.classes[usize::from(class)].free -= free;
-        let size = Class::size(class);
-        for at in (0..usize::from(self.pages[number as usize].fresh) * GRAIN).step_by(size) {
-            let from = Place::new(number, at);
+        let size = SizeClass::size(class);
+        for at in (0..usize::from(self.pages[number as usize].fresh) * ALIGN).step_by(size) {
+            let from = EntryAddr::new(number, at);
             if !super::entry::is_live(self.chunk(from)) {
                 continue;
             }
-            let to = self.chunk_of(class);
+            let to = self.allocate_in_class(class);
             if let Ok([source, target]) = self.pages.get_disjoint_mut([from.page(), to.page()]) {
                 target.bytes[to.offset()..][..size].copy_from_slice(&source.bytes[at..at + size]);
             }
             moved(self, from, to);
         }
-        self.classes[usize::from(class)].free += Class::chunks(class);
+        self.classes[usize::from(class)].free += SizeClass::chunks(class);
         self.release(number);
-        self.weigh(class);
+        self.update_fragmented(class);
         true
     }
 }

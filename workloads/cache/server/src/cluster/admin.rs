@@ -7,58 +7,58 @@ use axum::extract::{Request, State};
 use axum::routing::post;
 use axum::{Json, Router};
 use http::Method;
-use quorate_cache_core::cluster::{Layout, Map};
+use quorate_cache_core::cluster::{ClusterMap, Layout};
 use quorate_group::{GroupAccess, GroupHandle, problems};
 use quorate_node::http::body;
-use quorate_node::http::problem::{Refusal, bad_request, busy, no_such_method};
+use quorate_node::http::problem::{ApiError, bad_request, busy, no_such_method};
 use quorate_wire::cache::{CacheLayout, ShareOut};
 use quorate_wire::{GiveWay, GroupStatus, Role};
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::Standing;
+use super::NodeStatus;
 
 /// Far above the size of any valid body.
 const MAX_BODY_BYTES: usize = 4096;
 const LIMIT_NAME: &str = "the admin request size limit";
-const PATIENCE: Duration = Duration::from_secs(10);
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of the admin routes.
-pub struct Shares {
+pub struct AdminApi {
     /// The Raft group. Only its leader accepts a layout.
     pub group: GroupHandle,
     /// To the controller.
-    pub wants: mpsc::Sender<Layout>,
+    pub layouts: mpsc::Sender<Layout>,
     /// To the data thread.
-    pub gives_way: Arc<Notify>,
+    pub step_down: Arc<Notify>,
     /// The node's latest status and map.
-    pub standing: watch::Receiver<Standing>,
+    pub node_status: watch::Receiver<NodeStatus>,
 }
 
-impl Shares {
+impl AdminApi {
     /// Routes of the admin listener.
     pub fn routes(self) -> Router {
         let method = |method: Method| async move { no_such_method(method.as_str()) };
         Router::new()
-            .route("/admin/layout", post(share_out).fallback(method))
-            .route("/admin/give-way", post(give_way).fallback(method))
+            .route("/admin/layout", post(set_layout).fallback(method))
+            .route("/admin/give-way", post(step_down).fallback(method))
             .with_state(Arc::new(self))
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         let status: Option<GroupStatus> = self.group.status();
         status.is_some_and(|status| status.role == Role::Leader)
     }
 }
 
-async fn share_out(
-    State(shares): State<Arc<Shares>>,
+async fn set_layout(
+    State(api): State<Arc<AdminApi>>,
     request: Request,
-) -> Result<Json<CacheLayout>, Refusal> {
-    let wanted: ShareOut = body::json(request, PATIENCE, MAX_BODY_BYTES, LIMIT_NAME).await?;
+) -> Result<Json<CacheLayout>, ApiError> {
+    let wanted: ShareOut = body::json(request, BODY_TIMEOUT, MAX_BODY_BYTES, LIMIT_NAME).await?;
     if wanted.shards == 0 {
         return Err(bad_request("shards", "It must be at least 1."));
     }
-    if !shares.leads() {
+    if !api.is_leader() {
         return Err(problems::no_leader(None));
     }
     let layout = Layout {
@@ -66,28 +66,28 @@ async fn share_out(
         shards: wanted.shards,
         replicas: wanted.replicas,
     };
-    let sent = shares.wants.try_send(layout);
+    let sent = api.layouts.try_send(layout);
     sent.map_err(|_| busy("an earlier layout is still being applied"))?;
-    Ok(Json(told(&shares.standing.borrow().map)))
+    Ok(Json(layout_status(&api.node_status.borrow().map)))
 }
 
-async fn give_way(
-    State(shares): State<Arc<Shares>>,
+async fn step_down(
+    State(api): State<Arc<AdminApi>>,
     request: Request,
-) -> Result<Json<GiveWay>, Refusal> {
-    let asked = body::json(request, PATIENCE, MAX_BODY_BYTES, LIMIT_NAME).await?;
-    shares.gives_way.notify_one();
-    Ok(Json(asked))
+) -> Result<Json<GiveWay>, ApiError> {
+    let accepted = body::json(request, BODY_TIMEOUT, MAX_BODY_BYTES, LIMIT_NAME).await?;
+    api.step_down.notify_one();
+    Ok(Json(accepted))
 }
 
 /// Summarises a map for the operator.
-pub fn told(map: &Map) -> CacheLayout {
-    let few = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+pub fn layout_status(map: &ClusterMap) -> CacheLayout {
+    let saturate = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
     CacheLayout {
         generation: map.layout.generation,
-        shards: few(map.shards.len()),
-        misplaced_slots: few(map.misplaced()),
-        needed: map.needed(),
+        shards: saturate(map.shards.len()),
+        misplaced_slots: saturate(map.misplaced_slots()),
+        needed: map.needed_nodes(),
         settled: map.is_settled(),
     }
 }

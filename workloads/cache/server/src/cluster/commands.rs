@@ -3,31 +3,31 @@
 use std::fmt::Write as _;
 
 use quorate_cache_core::cluster::member::Health;
-use quorate_cache_core::cluster::{Contact, Map, Name, Role, Shard};
+use quorate_cache_core::cluster::{ClusterMap, Endpoint, Name, Role, Shard};
 use quorate_cache_core::{Engine, SLOTS, slot};
 use quorate_resp::{Args, Reply};
 
-use super::seat::Seat;
+use super::node_driver::NodeDriver;
 
 /// `CLUSTER ...`.
-pub fn answer(seat: &Seat, engine: &Engine, args: Args<'_>, reply: &mut Reply<'_>) {
+pub fn execute(driver: &NodeDriver, engine: &Engine, args: Args<'_>, reply: &mut Reply<'_>) {
     let word = |at: usize| String::from_utf8_lossy(args.get(at).unwrap_or_default()).to_uppercase();
     let number = |at: usize| word(at).parse::<u16>().ok().filter(|slot| *slot < SLOTS);
-    let map = seat.map();
+    let map = driver.map();
     match (word(1).as_str(), args.len()) {
-        ("SLOTS", 2) => slots(seat, map, reply),
-        ("SHARDS", 2) => shards(seat, map, reply),
-        ("NODES", 2) => reply.verbatim(&nodes(seat, map)),
-        ("INFO", 2) => reply.verbatim(&info(seat, map)),
-        ("MYID", 2) => reply.bulk(id(&seat.node().id().name).as_bytes()),
+        ("SLOTS", 2) => slots(driver, map, reply),
+        ("SHARDS", 2) => shards(driver, map, reply),
+        ("NODES", 2) => reply.verbatim(&nodes(driver, map)),
+        ("INFO", 2) => reply.verbatim(&info(driver, map)),
+        ("MYID", 2) => reply.bulk(node_id(&driver.node().id().name).as_bytes()),
         ("KEYSLOT", 3) => reply.integer(slot::of(args.get(2).unwrap_or_default()).into()),
         ("COUNTKEYSINSLOT", 3) => match number(2) {
             Some(slot) => reply.integer(engine.count_in_slot(slot) as i64),
             None => reply.error("ERR Invalid slot"),
         },
         ("GETKEYSINSLOT", 4) => match (number(2), word(3).parse::<usize>()) {
-            (Some(slot), Ok(at_most)) => {
-                let keys = engine.keys_in_slot(slot, at_most);
+            (Some(slot), Ok(limit)) => {
+                let keys = engine.keys_in_slot(slot, limit);
                 reply.array(keys.len());
                 keys.iter().for_each(|key| reply.bulk(key));
             }
@@ -46,7 +46,7 @@ pub fn answer(seat: &Seat, engine: &Engine, args: Args<'_>, reply: &mut Reply<'_
 }
 
 /// The Redis Cluster node ID: 40 hex digits. It is derived from the pod name, so it survives restarts.
-fn id(name: &str) -> String {
+fn node_id(name: &str) -> String {
     let digits = name.bytes().rev().fold(String::new(), |mut digits, byte| {
         let _ = write!(digits, "{byte:02x}");
         digits
@@ -55,7 +55,7 @@ fn id(name: &str) -> String {
 }
 
 /// The nodes of a shard, primary first.
-fn holders<'m>(map: &'m Map, shard: &'m Shard) -> Vec<(&'m Name, &'m Contact)> {
+fn shard_nodes<'m>(map: &'m ClusterMap, shard: &'m Shard) -> Vec<(&'m Name, &'m Endpoint)> {
     let primary = shard.primary.iter().map(|primary| &primary.name);
     let is_primary = |name: &&Name| {
         shard
@@ -66,37 +66,37 @@ fn holders<'m>(map: &'m Map, shard: &'m Shard) -> Vec<(&'m Name, &'m Contact)> {
     let replicas = shard.members.iter().filter(|name| !is_primary(name));
     let names = primary.chain(replicas);
     names
-        .filter_map(|name| Some((name, &map.nodes.get(name)?.contact)))
+        .filter_map(|name| Some((name, &map.nodes.get(name)?.endpoint)))
         .collect()
 }
 
 /// As in Redis, replicas that cannot serve reads are left out, and a failed primary stays until it is replaced.
-fn slots(seat: &Seat, map: &Map, reply: &mut Reply<'_>) {
+fn slots(driver: &NodeDriver, map: &ClusterMap, reply: &mut Reply<'_>) {
     let served = map.shards.iter().filter(|shard| shard.primary.is_some());
     let ranges: Vec<_> = served
         .flat_map(|shard| shard.slots.ranges().map(move |range| (range, shard)))
         .collect();
     reply.array(ranges.len());
     for (range, shard) in ranges {
-        let mut holders = holders(map, shard);
-        holders.retain(|(name, _)| {
+        let mut members = shard_nodes(map, shard);
+        members.retain(|(name, _)| {
             let is_primary = shard.primary.as_ref().is_some_and(|it| it.name == **name);
-            is_primary || seat.node().health(shard, name) == Health::Online
+            is_primary || driver.node().health(shard, name) == Health::Online
         });
-        reply.array(2 + holders.len());
+        reply.array(2 + members.len());
         reply.integer(range.start.into());
         reply.integer(i64::from(range.end) - 1);
-        for (name, contact) in holders {
+        for (name, endpoint) in members {
             reply.array(4);
-            reply.bulk(contact.host.as_bytes());
-            reply.integer(contact.client.into());
-            reply.bulk(id(name).as_bytes());
+            reply.bulk(endpoint.host.as_bytes());
+            reply.integer(endpoint.client.into());
+            reply.bulk(node_id(name).as_bytes());
             reply.array(0);
         }
     }
 }
 
-fn shards(seat: &Seat, map: &Map, reply: &mut Reply<'_>) {
+fn shards(driver: &NodeDriver, map: &ClusterMap, reply: &mut Reply<'_>) {
     reply.array(map.shards.len());
     for shard in &map.shards {
         reply.map(2);
@@ -108,24 +108,24 @@ fn shards(seat: &Seat, map: &Map, reply: &mut Reply<'_>) {
             reply.integer(i64::from(range.end) - 1);
         }
         reply.bulk(b"nodes");
-        let holders = holders(map, shard);
-        reply.array(holders.len());
-        for (at, (name, contact)) in holders.into_iter().enumerate() {
+        let members = shard_nodes(map, shard);
+        reply.array(members.len());
+        for (at, (name, endpoint)) in members.into_iter().enumerate() {
             reply.map(7);
             let role = if at == 0 && shard.primary.is_some() {
                 "master"
             } else {
                 "replica"
             };
-            let health = match seat.node().health(shard, name) {
+            let health = match driver.node().health(shard, name) {
                 Health::Online => "online",
                 Health::Loading => "loading",
                 Health::Failed => "fail",
             };
             for (key, value) in [
-                ("id", id(name)),
-                ("ip", contact.host.clone()),
-                ("endpoint", contact.host.clone()),
+                ("id", node_id(name)),
+                ("ip", endpoint.host.clone()),
+                ("endpoint", endpoint.host.clone()),
                 ("role", role.to_owned()),
                 ("health", health.to_owned()),
             ] {
@@ -133,34 +133,34 @@ fn shards(seat: &Seat, map: &Map, reply: &mut Reply<'_>) {
                 reply.bulk(value.as_bytes());
             }
             reply.bulk(b"port");
-            reply.integer(contact.client.into());
+            reply.integer(endpoint.client.into());
             reply.bulk(b"replication-offset");
             reply.integer(0);
         }
     }
 }
 
-fn nodes(seat: &Seat, map: &Map) -> String {
+fn nodes(driver: &NodeDriver, map: &ClusterMap) -> String {
     let mut lines = String::new();
-    let own = &seat.node().id().name;
+    let own = &driver.node().id().name;
     for shard in &map.shards {
-        let holders = holders(map, shard);
-        let first = holders.first().map(|(name, _)| id(name));
-        for (at, (name, contact)) in holders.iter().enumerate() {
+        let members = shard_nodes(map, shard);
+        let first = members.first().map(|(name, _)| node_id(name));
+        for (at, (name, endpoint)) in members.iter().enumerate() {
             let myself = if *name == own { "myself," } else { "" };
             let (role, of) = match (at, &first) {
                 (1.., Some(primary)) => ("slave", primary.as_str()),
                 _ => ("master", "-"),
             };
-            let (fail, link) = match seat.node().health(shard, name) {
+            let (fail, link) = match driver.node().health(shard, name) {
                 Health::Failed => (",fail", "disconnected"),
                 Health::Online | Health::Loading => ("", "connected"),
             };
-            let (host, port) = (&contact.host, contact.client);
+            let (host, port) = (&endpoint.host, endpoint.client);
             let _ = write!(
                 lines,
                 "{} {host}:{port}@{port},{host} {myself}{role}{fail} {of} 0 0 {} {link}",
-                id(name),
+                node_id(name),
                 shard.epoch
             );
             if at == 0 {
@@ -174,16 +174,16 @@ fn nodes(seat: &Seat, map: &Map) -> String {
     lines
 }
 
-fn info(seat: &Seat, map: &Map) -> String {
+fn info(driver: &NodeDriver, map: &ClusterMap) -> String {
     let assigned = map.shards.iter().filter(|shard| shard.primary.is_some());
     let assigned: usize = assigned.map(|shard| shard.slots.len()).sum();
-    let ok = seat.slots_ok();
+    let ok = driver.slots_ok();
     let state = if ok == usize::from(SLOTS) {
         "ok"
     } else {
         "fail"
     };
-    let epoch = seat.node().place().map_or(0, |shard| shard.epoch);
+    let epoch = driver.node().shard().map_or(0, |shard| shard.epoch);
     [
         ("cluster_state", state.to_owned()),
         ("cluster_slots_assigned", assigned.to_string()),
@@ -204,20 +204,20 @@ fn info(seat: &Seat, map: &Map) -> String {
 }
 
 /// `ROLE`.
-pub fn role(seat: &Seat, reply: &mut Reply<'_>) {
-    let node = seat.node();
+pub fn role(driver: &NodeDriver, reply: &mut Reply<'_>) {
+    let node = driver.node();
     match node.role() {
         Role::Replica { .. } => {
-            let primary = node.place().and_then(|place| place.primary.as_ref());
-            let contact = primary.and_then(|primary| seat.map().nodes.get(&primary.name));
-            let contact = contact
-                .map(|member| member.contact.clone())
+            let primary = node.shard().and_then(|state| state.primary.as_ref());
+            let endpoint = primary.and_then(|primary| driver.map().nodes.get(&primary.name));
+            let endpoint = endpoint
+                .map(|member| member.endpoint.clone())
                 .unwrap_or_default();
             reply.array(5);
             reply.bulk(b"slave");
-            reply.bulk(contact.host.as_bytes());
-            reply.integer(contact.client.into());
-            reply.bulk(if node.is_whole() {
+            reply.bulk(endpoint.host.as_bytes());
+            reply.integer(endpoint.client.into());
+            reply.bulk(if node.is_complete() {
                 b"connected"
             } else {
                 b"sync"

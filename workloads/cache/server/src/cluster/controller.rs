@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_cache_core::cluster::control::{Controller, Effect, Input, Outcome};
-use quorate_cache_core::cluster::{Ask, Id, Layout, Map, Message, Name, Settings, read_map};
+use quorate_cache_core::cluster::{
+    ClusterMap, ControllerRequest, Layout, Message, Name, ProcessId, Settings, read_map,
+};
 use quorate_group::{GroupAccess, GroupHandle, GroupsStatus};
 use quorate_group_core::{Outcome as Applied, Reply, Request, Write};
 use tokio::sync::{mpsc, watch};
@@ -14,26 +16,26 @@ use tokio::task::JoinSet;
 use super::clock::Clock;
 
 /// The controller task's channels.
-pub struct Ends {
+pub struct Channels {
     /// Requests from nodes, through the data thread.
-    pub asks: mpsc::Receiver<(Id, Ask)>,
+    pub requests: mpsc::Receiver<(ProcessId, ControllerRequest)>,
     /// Messages to nodes, through the data thread.
-    pub tells: mpsc::Sender<(Name, Message)>,
+    pub responses: mpsc::Sender<(Name, Message)>,
     /// Desired layouts from the operator.
-    pub wants: mpsc::Receiver<Layout>,
+    pub layouts: mpsc::Receiver<Layout>,
 }
 
 /// Runs the controller until the data thread ends.
 pub async fn run(
-    id: Id,
+    id: ProcessId,
     settings: Settings,
     clock: Clock,
     group: GroupHandle,
     mut status: watch::Receiver<Arc<GroupsStatus>>,
-    mut ends: Ends,
+    mut channels: Channels,
 ) {
     let mut controller = Controller::new(id, settings, clock.now());
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     let mut effects = Vec::new();
     let mut inputs = vec![Input::Tick];
     loop {
@@ -43,35 +45,35 @@ pub async fn run(
         for effect in effects.drain(..) {
             match effect {
                 // Drop the message if the data thread is slow: nodes retry.
-                Effect::Send { to, message } => drop(ends.tells.try_send((to, message))),
+                Effect::Send { to, message } => drop(channels.responses.try_send((to, message))),
                 Effect::Read { round } => {
-                    under_way.spawn(read(group.clone(), round));
+                    in_flight.spawn(read(group.clone(), round));
                 }
                 Effect::Propose { ticket, command } => {
-                    under_way.spawn(propose(group.clone(), ticket, command));
+                    in_flight.spawn(propose(group.clone(), ticket, command));
                 }
             }
         }
-        let rest = controller.deadline().saturating_sub(clock.now());
+        let delay = controller.deadline().saturating_sub(clock.now());
         tokio::select! {
-            ask = ends.asks.recv() => match ask {
-                Some((from, ask)) => inputs.push(Input::Ask { from, ask }),
+            ask = channels.requests.recv() => match ask {
+                Some((from, ask)) => inputs.push(Input::Request { from, request: ask }),
                 None => return,
             },
-            Some(layout) = ends.wants.recv() => inputs.push(Input::Want(layout)),
-            Some(done) = under_way.join_next() => inputs.extend(done.into_iter().flatten()),
+            Some(layout) = channels.layouts.recv() => inputs.push(Input::SetLayout(layout)),
+            Some(done) = in_flight.join_next() => inputs.extend(done.into_iter().flatten()),
             Ok(()) = status.changed() => {
                 inputs.extend(group.status().map(|status| Input::Level(status.level)));
                 inputs.push(Input::Leader(leader(&group)));
-                inputs.extend(applied(&group).map(Input::Map));
+                inputs.extend(applied_map(&group).map(Input::Map));
             }
-            () = tokio::time::sleep(rest.max(Duration::from_millis(1))) => inputs.push(Input::Tick),
+            () = tokio::time::sleep(delay.max(Duration::from_millis(1))) => inputs.push(Input::Tick),
         }
     }
 }
 
 /// The map as this member has applied it.
-fn applied(group: &GroupHandle) -> Option<Arc<Map>> {
+fn applied_map(group: &GroupHandle) -> Option<Arc<ClusterMap>> {
     let view = group.view().ok()??;
     match read_map(&*view, group.id()) {
         Ok(map) => Some(Arc::new(map)),
@@ -93,7 +95,7 @@ fn leader(group: &GroupHandle) -> Option<Name> {
 
 async fn read(group: GroupHandle, round: u64) -> Vec<Input> {
     let map = match group.request(Request::Read).await {
-        Reply::Ready => applied(&group),
+        Reply::Ready => applied_map(&group),
         _ => None,
     };
     vec![Input::Read { round, map }]
@@ -106,14 +108,14 @@ async fn propose(group: GroupHandle, ticket: u64, command: Bytes) -> Vec<Input> 
     };
     let outcome = match group.request(Request::Write(write)).await {
         Reply::Outcome {
-            outcome: Applied::Answer(answer),
+            outcome: Applied::Response(response),
             ..
-        } => Outcome::Applied(answer),
+        } => Outcome::Applied(response),
         Reply::Refused(_) => Outcome::Refused,
         _ => Outcome::Unknown,
     };
     // Deliver the map first. It already reflects the proposal.
-    let map = applied(&group).map(Input::Map);
+    let map = applied_map(&group).map(Input::Map);
     map.into_iter()
         .chain([Input::Proposed { ticket, outcome }])
         .collect()

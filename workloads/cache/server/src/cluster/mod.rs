@@ -4,7 +4,7 @@ mod admin;
 mod clock;
 pub mod commands;
 mod controller;
-mod seat;
+mod node_driver;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +12,11 @@ use std::time::Duration;
 use anyhow::Context;
 use prometheus::Registry;
 use quorate_cache_core::cluster::{
-    Acknowledge, Contact, Id, Layout, Machine, Message, Name, Settings,
+    Acknowledge, Endpoint, Layout, MapStateMachine, Message, Name, ProcessId, Settings,
 };
 use quorate_group::{Handle, Options, Running, data};
 use quorate_group_core::{Config, GroupId};
-use quorate_node::bus::Roads;
+use quorate_node::bus::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::resolve::{Resolver, split};
 use quorate_node::tls::Tls;
@@ -25,9 +25,9 @@ use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 
-pub use admin::{Shares, told};
+pub use admin::{AdminApi, layout_status};
 pub use clock::Clock;
-pub use seat::{Seat, Standing};
+pub use node_driver::{NodeDriver, NodeStatus};
 
 use crate::FEATURE_LEVEL;
 use crate::settings::MemberSettings;
@@ -35,40 +35,40 @@ use crate::settings::MemberSettings;
 /// The only Raft group. It stores the cluster map.
 pub const GROUP: GroupId = 1;
 /// Small buffers: the map is only a few kilobytes, and the memory is needed for keys.
-const FEW_KILOBYTES: RocksOptions = RocksOptions {
+const ROCKS_OPTIONS: RocksOptions = RocksOptions {
     block_cache_bytes: 1 << 20,
     write_buffer_bytes: 1 << 20,
     max_open_files: 32,
 };
 /// The capacity of the queues to and from the controller.
-const QUEUE: usize = 1024;
+const QUEUE_CAPACITY: usize = 1024;
 
 /// What the data thread needs to run a cluster node.
-pub struct Place {
-    pub id: Id,
-    pub contact: Contact,
+pub struct ClusterContext {
+    pub id: ProcessId,
+    pub endpoint: Endpoint,
     pub settings: Settings,
     pub clock: Clock,
-    pub roads: Roads,
+    pub peer_config: PeerConfig,
     /// The cluster bus listener.
     pub listener: TcpListener,
-    pub asks: mpsc::Sender<(Id, quorate_cache_core::cluster::Ask)>,
-    pub tells: mpsc::Receiver<(Name, Message)>,
-    pub gives_way: Arc<Notify>,
-    pub standing: watch::Sender<Standing>,
+    pub requests: mpsc::Sender<(ProcessId, quorate_cache_core::cluster::ControllerRequest)>,
+    pub responses: mpsc::Receiver<(Name, Message)>,
+    pub step_down: Arc<Notify>,
+    pub node_status: watch::Sender<NodeStatus>,
 }
 
 /// Handles to this process's Raft member and controller.
-pub struct Government {
+pub struct MetadataGroup {
     pub handle: Handle,
     pub running: Running,
-    pub standing: watch::Receiver<Standing>,
+    pub node_status: watch::Receiver<NodeStatus>,
     /// Whether this member is a Raft voter.
-    pub votes: bool,
+    pub is_voter: bool,
     /// Sends desired layouts to the controller.
-    pub wants: mpsc::Sender<Layout>,
+    pub layouts: mpsc::Sender<Layout>,
     /// Notified when the operator asks this primary to step down.
-    pub gives_way: Arc<Notify>,
+    pub step_down: Arc<Notify>,
     /// Keeps the data directory locked.
     _data: data::Data,
 }
@@ -80,14 +80,14 @@ pub async fn start(
     listener: TcpListener,
     tls: Option<Arc<Tls>>,
     registry: &Registry,
-) -> anyhow::Result<(Place, Government)> {
+) -> anyhow::Result<(ClusterContext, MetadataGroup)> {
     let opened = settings.clone();
     let data = tokio::task::spawn_blocking(move || open(&opened)).await??;
     let resolver = Arc::new(Resolver::new(settings.hosts_file.clone()));
     let (handle, running) = quorate_group::start(
         options(settings, tls.clone(), Arc::clone(&resolver)),
         data.disks.clone(),
-        Arc::new(Machine),
+        Arc::new(MapStateMachine),
         peers,
         registry,
     )
@@ -100,45 +100,47 @@ pub async fn start(
         .unwrap_or("")
         .into();
     let name: Name = settings.name.as_str().into();
-    let id = Id {
+    let id = ProcessId {
         name: Arc::clone(&name),
         incarnation: fastrand::u64(1..),
     };
-    let cluster = of_cluster(settings);
+    let cluster = cluster_settings(settings);
     cluster.validate().map_err(anyhow::Error::msg)?;
     let clock = Clock::new();
-    let votes = cluster.group.contains(&name);
-    let (asks, asked) = mpsc::channel(QUEUE);
-    let (tell, tells) = mpsc::channel(QUEUE);
-    let (wants, wanted) = mpsc::channel(1);
-    if votes {
-        let ends = controller::Ends {
-            asks: asked,
-            tells: tell,
-            wants: wanted,
+    let is_voter = cluster.group.contains(&name);
+    let (requests, request_receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let (response_sender, responses) = mpsc::channel(QUEUE_CAPACITY);
+    let (layouts, layout_receiver) = mpsc::channel(1);
+    if is_voter {
+        let channels = controller::Channels {
+            requests: request_receiver,
+            responses: response_sender,
+            layouts: layout_receiver,
         };
         let (id, settings) = (id.clone(), cluster.clone());
         let (group, status) = (handle.group(GROUP), handle.status());
-        tokio::spawn(controller::run(id, settings, clock, group, status, ends));
+        tokio::spawn(controller::run(
+            id, settings, clock, group, status, channels,
+        ));
     }
-    let (standing, seen) = watch::channel(Standing::default());
-    let gives_way = Arc::new(Notify::new());
+    let (node_status, status_receiver) = watch::channel(NodeStatus::default());
+    let step_down = Arc::new(Notify::new());
     // Clients cannot resolve names that are only in the members' hosts file.
     let address = resolver.in_hosts_file(host);
-    let place = Place {
-        contact: Contact {
+    let context = ClusterContext {
+        endpoint: Endpoint {
             host: address.map_or_else(|| host.to_owned(), |address| address.to_string()),
             client: settings.client_port,
             http: settings.http_port,
             zone: settings.zone.clone(),
         },
         id,
-        roads: Roads {
+        peer_config: PeerConfig {
             dialler: Dialler {
                 from: settings.bind_address,
                 resolver,
                 tls,
-                patience: cluster.silence,
+                timeout: cluster.replication_timeout,
             },
             cluster: settings.cluster.as_str().into(),
             domain,
@@ -147,21 +149,21 @@ pub async fn start(
         settings: cluster,
         clock,
         listener,
-        asks,
-        tells,
-        gives_way: Arc::clone(&gives_way),
-        standing,
+        requests,
+        responses,
+        step_down: Arc::clone(&step_down),
+        node_status,
     };
-    let government = Government {
+    let metadata = MetadataGroup {
         handle,
         running,
-        standing: seen,
-        votes,
-        wants,
-        gives_way,
+        node_status: status_receiver,
+        is_voter,
+        layouts,
+        step_down,
         _data: data,
     };
-    Ok((place, government))
+    Ok((context, metadata))
 }
 
 /// Opens the data directory. It blocks.
@@ -175,7 +177,7 @@ fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
         &settings.cluster,
         &settings.name,
         |disk| disk,
-        |dir| Ok(Arc::new(RocksStore::open(dir, &FEW_KILOBYTES)?)),
+        |dir| Ok(Arc::new(RocksStore::open(dir, &ROCKS_OPTIONS)?)),
     )
 }
 
@@ -198,7 +200,7 @@ fn options(settings: &MemberSettings, tls: Option<Arc<Tls>>, resolver: Arc<Resol
     }
 }
 
-fn of_cluster(settings: &MemberSettings) -> Settings {
+fn cluster_settings(settings: &MemberSettings) -> Settings {
     let set = settings.name.rsplit_once('-').map_or("", |(set, _)| set);
     Settings {
         acknowledge: match settings.acknowledge {

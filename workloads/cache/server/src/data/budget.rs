@@ -3,98 +3,113 @@
 use bytes::Bytes;
 use quorate_cache_core::Millis;
 
-use super::outside::{CONNECTION, NoRoom, PART_OF_CONNECTIONS, Room};
-use super::shard::{SCRATCH, Shard};
+use super::external_memory::{
+    CONNECTIONS_DIVISOR, IDLE_CONNECTION_BYTES, Reservation, ReserveError,
+};
+use super::server::{READ_BUFFER_BYTES, Server};
 
 /// Connections may always use 1/N of the budget, even if nothing can be evicted, as on a replica.
-const LEAST_PART: u64 = 64;
+const GUARANTEED_DIVISOR: u64 = 64;
 /// External memory may grow by this much before the engine is told ahead of the next tick.
-const UNDECLARED: u64 = 256 << 10;
+const MAX_UNREPORTED_BYTES: u64 = 256 << 10;
 
-impl Shard {
+impl Server {
     /// Updates a connection's buffer size from `before` to `now`. Returns false if that exceeds the limit.
-    pub fn hold(&mut self, before: &mut usize, now: usize) -> bool {
-        let held = self.outside.held - *before + now;
+    pub fn account_connection(&mut self, before: &mut usize, now: usize) -> bool {
+        let held = self.external.connection_bytes - *before + now;
         if now > *before && !self.has_room(now - *before) {
-            self.outside.held -= std::mem::take(before);
+            self.external.connection_bytes -= std::mem::take(before);
             return false;
         }
-        (self.outside.held, *before) = (held, now);
-        self.make_room();
+        (self.external.connection_bytes, *before) = (held, now);
+        self.report_growth();
         true
     }
 
     /// Grows another thread's reservation. [`Server::report_growth`] then evicts keys for it.
-    pub fn widen(&mut self, room: &mut Room, more: usize) -> Result<(), NoRoom> {
-        if (room.bytes() + more) as u64 > self.engine.ledger().budget / PART_OF_CONNECTIONS {
-            return Err(NoRoom(
+    pub fn reserve(
+        &mut self,
+        reservation: &mut Reservation,
+        more: usize,
+    ) -> Result<(), ReserveError> {
+        if (reservation.bytes() + more) as u64
+            > self.engine.memory_usage().budget / CONNECTIONS_DIVISOR
+        {
+            return Err(ReserveError(
                 "OOM The request and its copies need more than a quarter of the memory",
             ));
         }
         if !self.has_room(more) {
-            return Err(NoRoom("TRYAGAIN Other clients' buffers use too much memory"));
+            return Err(ReserveError(
+                "TRYAGAIN Other clients' buffers use too much memory",
+            ));
         }
-        self.outside.lend(room, more);
+        self.external.reserve(reservation, more);
         Ok(())
     }
 
     /// Takes the output buffer for another thread. A large one stays charged until it is dropped.
-    pub fn lend(&mut self) -> Result<Bytes, NoRoom> {
+    pub fn take_output(&mut self) -> Result<Bytes, ReserveError> {
         let bytes = std::mem::take(&mut self.output);
-        if bytes.len() <= CONNECTION {
+        if bytes.len() <= IDLE_CONNECTION_BYTES {
             return Ok(bytes.into());
         }
-        let mut room = Room::default();
-        self.widen(&mut room, bytes.len())?;
-        Ok(room.around(bytes))
+        let mut reservation = Reservation::default();
+        self.reserve(&mut reservation, bytes.len())?;
+        Ok(reservation.attach(bytes))
     }
 
     /// Whether connections may use this many more bytes.
     pub fn has_room(&self, more: usize) -> bool {
-        let budget = self.engine.ledger().budget;
-        let held = (self.outside.of_clients() + more) as u64;
-        let can_be_made = self.held_outside() + more as u64 <= self.engine.most_declared();
-        held <= budget / LEAST_PART || held <= budget / PART_OF_CONNECTIONS && can_be_made
+        let budget = self.engine.memory_usage().budget;
+        let held = (self.external.client_bytes() + more) as u64;
+        let can_evict_enough =
+            self.external_bytes() + more as u64 <= self.engine.max_external_bytes();
+        held <= budget / GUARANTEED_DIVISOR
+            || held <= budget / CONNECTIONS_DIVISOR && can_evict_enough
     }
 
     /// The external memory that is tracked explicitly: connections and replication.
-    fn counted(&self) -> u64 {
-        let connections = self.outside.of_clients() + self.clients.len() * CONNECTION;
-        let backlog = self.seat.as_ref().map_or(0, |seat| seat.node().held());
-        (connections + SCRATCH) as u64 + backlog
+    fn tracked_bytes(&self) -> u64 {
+        let connections = self.external.client_bytes() + self.clients.len() * IDLE_CONNECTION_BYTES;
+        let backlog = self
+            .driver
+            .as_ref()
+            .map_or(0, |driver| driver.node().memory_bytes());
+        (connections + READ_BUFFER_BYTES) as u64 + backlog
     }
 
-    fn held_outside(&self) -> u64 {
-        self.counted() + self.outside.program()
+    fn external_bytes(&self) -> u64 {
+        self.tracked_bytes() + self.external.program()
     }
 
     /// Evicts keys now if external memory has grown a lot. By the next tick, connections could have used their whole share.
-    pub fn make_room(&mut self) {
-        if self.held_outside() > self.engine.ledger().declared + UNDECLARED {
-            self.engine.declare(self.held_outside());
-            if let Some(seat) = &mut self.seat {
-                seat.executed(&mut self.engine, super::now());
+    pub fn report_growth(&mut self) {
+        if self.external_bytes() > self.engine.memory_usage().external + MAX_UNREPORTED_BYTES {
+            self.engine.set_external_bytes(self.external_bytes());
+            if let Some(driver) = &mut self.driver {
+                driver.on_executed(&mut self.engine, super::now());
             }
         }
     }
 
     /// Samples the resident set size, if that is due.
-    pub fn look(&mut self, now: Millis) {
-        let resident = self.outside.resident.as_ref();
-        if !resident.is_some_and(|resident| resident.is_due(now)) {
+    pub fn sample_rss(&mut self, now: Millis) {
+        let rss = self.external.rss.as_ref();
+        if !rss.is_some_and(|rss| rss.is_due(now)) {
             return;
         }
-        let ledger = self.engine.ledger();
-        let known = ledger.entries + ledger.index + self.counted();
-        if let Some(resident) = &mut self.outside.resident {
-            resident.look(known, ledger.budget, now);
+        let usage = self.engine.memory_usage();
+        let known = usage.entries + usage.index + self.tracked_bytes();
+        if let Some(rss) = &mut self.external.rss {
+            rss.sample(known, usage.budget, now);
         }
-        self.make_room();
+        self.report_growth();
     }
 
     /// Reports the external memory to the engine, including decreases.
-    pub fn declare(&mut self, now: Millis) {
-        self.look(now);
-        self.engine.declare(self.held_outside());
+    pub fn report_external_bytes(&mut self, now: Millis) {
+        self.sample_rss(now);
+        self.engine.set_external_bytes(self.external_bytes());
     }
 }

@@ -18,65 +18,65 @@ pub struct Client {
     pub from: SocketAddr,
     pub since: Millis,
     /// The time of its latest request.
-    pub seen: Cell<Millis>,
+    pub last_active: Cell<Millis>,
     /// The barrier of its latest write.
-    pub wrote: Cell<Barrier>,
+    pub last_write: Cell<Barrier>,
     /// The state of its WAIT.
-    pub patience: Cell<Patience>,
+    pub wait_state: Cell<WaitState>,
     /// Borrowed by its own connection during a request.
     pub session: RefCell<Session>,
-    ends: Cell<bool>,
+    is_closing: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
 /// Whether a client is blocked in WAIT.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Patience {
+pub enum WaitState {
     /// Not blocked.
     #[default]
     None,
     /// Blocked.
-    Waits,
+    Blocked,
     /// Ended by `CLIENT UNBLOCK ... TIMEOUT`.
-    Over,
+    TimedOut,
     /// Ended by `CLIENT UNBLOCK ... ERROR`.
     Unblocked,
 }
 
 impl Client {
-    fn new(id: u64, from: SocketAddr, now: Millis, ends: bool) -> Self {
+    fn new(id: u64, from: SocketAddr, now: Millis, is_closing: bool) -> Self {
         Self {
             id,
             from,
             since: now,
-            seen: Cell::new(now),
-            wrote: Cell::default(),
-            patience: Cell::default(),
+            last_active: Cell::new(now),
+            last_write: Cell::default(),
+            wait_state: Cell::default(),
             session: RefCell::new(Session::new(id)),
-            ends: Cell::new(ends),
+            is_closing: Cell::new(is_closing),
             waker: RefCell::default(),
         }
     }
 
     /// An unlisted client without a connection, for jobs.
-    pub fn beside(now: Millis) -> Self {
+    pub fn internal(now: Millis) -> Self {
         Self::new(0, ([0, 0, 0, 0], 0).into(), now, false)
     }
 
     /// Closes the connection after its pending requests.
-    pub fn end(&self) {
-        self.ends.set(true);
+    pub fn close(&self) {
+        self.is_closing.set(true);
         self.wake();
     }
 
     /// Ends its WAIT. Returns false if it is not blocked.
-    pub fn unblock(&self, how: Patience) -> bool {
-        let waits = self.patience.get() == Patience::Waits;
-        if waits {
-            self.patience.set(how);
+    pub fn unblock(&self, how: WaitState) -> bool {
+        let is_blocked = self.wait_state.get() == WaitState::Blocked;
+        if is_blocked {
+            self.wait_state.set(how);
             self.wake();
         }
-        waits
+        is_blocked
     }
 
     fn wake(&self) {
@@ -86,8 +86,8 @@ impl Client {
     }
 
     /// Whether the connection should close. If not, `cx` is woken by a close or an unblock.
-    pub fn is_ending(&self, cx: &Context<'_>) -> bool {
-        if self.ends.get() {
+    pub fn is_closing(&self, cx: &Context<'_>) -> bool {
+        if self.is_closing.get() {
             return true;
         }
         let mut waker = self.waker.borrow_mut();
@@ -101,7 +101,7 @@ impl Client {
     }
 
     /// The client's line in `CLIENT LIST`. `session` must be its own.
-    pub fn line(&self, session: &Session, address: SocketAddr, now: Millis) -> String {
+    pub fn info_line(&self, session: &Session, address: SocketAddr, now: Millis) -> String {
         let seconds = |since: Millis| now.saturating_sub(since) / 1000;
         let [library, version] = session.library.each_ref();
         format!(
@@ -110,7 +110,7 @@ impl Client {
             self.from,
             String::from_utf8_lossy(&session.name),
             seconds(self.since),
-            seconds(self.seen.get()),
+            seconds(self.last_active.get()),
             session.database,
             if session.version == Version::Resp3 {
                 3
@@ -127,9 +127,9 @@ impl Client {
 #[derive(Default)]
 pub struct Clients {
     by_id: BTreeMap<u64, Rc<Client>>,
-    last: u64,
+    last_id: u64,
     /// Set during shutdown, and notified when the last client has disconnected.
-    gone: Option<Rc<Notify>>,
+    drained: Option<Rc<Notify>>,
 }
 
 impl Clients {
@@ -138,36 +138,36 @@ impl Clients {
     }
 
     pub fn add(&mut self, from: SocketAddr, now: Millis) -> Rc<Client> {
-        self.last += 1;
-        let client = Rc::new(Client::new(self.last, from, now, self.gone.is_some()));
-        self.by_id.insert(self.last, Rc::clone(&client));
+        self.last_id += 1;
+        let client = Rc::new(Client::new(self.last_id, from, now, self.drained.is_some()));
+        self.by_id.insert(self.last_id, Rc::clone(&client));
         client
     }
 
     pub fn remove(&mut self, id: u64) {
         self.by_id.remove(&id);
-        if let Some(gone) = self.gone.as_ref().filter(|_| self.by_id.is_empty()) {
-            gone.notify_one();
+        if let Some(drained) = self.drained.as_ref().filter(|_| self.by_id.is_empty()) {
+            drained.notify_one();
         }
     }
 
     /// Closes every connection after its pending requests. The result is notified when all are closed.
-    pub fn end_all(&mut self) -> Rc<Notify> {
-        let gone = self.gone.get_or_insert_default();
+    pub fn close_all(&mut self) -> Rc<Notify> {
+        let drained = self.drained.get_or_insert_default();
         if self.by_id.is_empty() {
-            gone.notify_one();
+            drained.notify_one();
         }
-        self.by_id.values().for_each(|client| client.end());
-        Rc::clone(gone)
+        self.by_id.values().for_each(|client| client.close());
+        Rc::clone(drained)
     }
 
     /// Disconnects the clients that have been idle for longer than `timeout`. A client blocked in WAIT is not idle.
-    pub fn end_idle(&self, timeout: Millis, now: Millis) {
+    pub fn close_idle(&self, timeout: Millis, now: Millis) {
         for client in self.iter() {
-            if client.patience.get() != Patience::None {
-                client.seen.set(now);
-            } else if now.saturating_sub(client.seen.get()) > timeout {
-                client.end();
+            if client.wait_state.get() != WaitState::None {
+                client.last_active.set(now);
+            } else if now.saturating_sub(client.last_active.get()) > timeout {
+                client.close();
             }
         }
     }
@@ -177,18 +177,18 @@ impl Clients {
     }
 
     /// The `CLIENT LIST` lines of the matching clients. `own` is the caller's session, which is already borrowed.
-    pub fn lines(
+    pub fn info_lines(
         &self,
-        is_meant: impl Fn(&Client) -> bool,
+        is_match: impl Fn(&Client) -> bool,
         own: &Session,
         address: SocketAddr,
         now: Millis,
     ) -> String {
-        let meant = self.iter().filter(|client| is_meant(client));
-        meant.fold(String::new(), |mut lines, client| {
+        let matching = self.iter().filter(|client| is_match(client));
+        matching.fold(String::new(), |mut lines, client| {
             let line = match client.session.try_borrow() {
-                Ok(session) => client.line(&session, address, now),
-                Err(_) => client.line(own, address, now),
+                Ok(session) => client.info_line(&session, address, now),
+                Err(_) => client.info_line(own, address, now),
             };
             let _ = writeln!(lines, "{line}");
             lines

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_cache_core::cluster::MAX_FRAME;
 use quorate_cache_core::cluster::member::Input;
 use quorate_node::bus::{Bus, listen};
-use quorate_node::conn::{Conn, Demand};
+use quorate_node::conn::{ClientAuth, Conn};
 use quorate_node::tls::Tls;
 use quorate_wire::cache::MOST_MEMBERS;
 use tokio::net::{TcpListener, TcpStream};
@@ -16,85 +16,93 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::spawn_local;
 
 use super::now;
-use super::shard::Shard;
-use crate::cluster::{Place, Seat, Standing};
+use super::server::Server;
+use crate::cluster::{ClusterContext, NodeDriver, NodeStatus};
 
 /// Two per member: its connection, and a stale one from its previous process.
-const MOST_CONNECTIONS: usize = 2 * MOST_MEMBERS;
+const MAX_CONNECTIONS: usize = 2 * MOST_MEMBERS;
 
-type Shared = Rc<RefCell<Shard>>;
+type Shared = Rc<RefCell<Server>>;
 
 /// Starts the node and its bus listener. Returns a receiver of its status.
-pub fn take(shard: &Shared, place: Place, tls: Option<Arc<Tls>>) -> watch::Receiver<Standing> {
-    let Place {
+pub fn start(
+    server: &Shared,
+    context: ClusterContext,
+    tls: Option<Arc<Tls>>,
+) -> watch::Receiver<NodeStatus> {
+    let ClusterContext {
         id,
-        contact,
+        endpoint,
         settings,
         clock,
-        roads,
+        peer_config,
         listener,
-        asks,
-        mut tells,
-        gives_way,
-        standing,
-    } = place;
-    let (lost, mut was_lost) = mpsc::unbounded_channel();
-    let (seen, cluster) = (standing.subscribe(), Arc::clone(&roads.cluster));
-    let seat = Seat::new(
-        (id, contact, settings),
+        requests,
+        mut responses,
+        step_down,
+        node_status,
+    } = context;
+    let (lost, mut disconnects) = mpsc::unbounded_channel();
+    let (status_receiver, cluster) = (node_status.subscribe(), Arc::clone(&peer_config.cluster));
+    let driver = NodeDriver::new(
+        (id, endpoint, settings),
         clock,
-        Bus::new(roads, lost),
-        asks,
-        standing,
+        Bus::new(peer_config, lost),
+        requests,
+        node_status,
     );
-    let round = Rc::clone(&seat.round);
-    shard.borrow_mut().seat = Some(seat);
+    let flush_needed = Rc::clone(&driver.flush_needed);
+    server.borrow_mut().driver = Some(driver);
 
-    let open = Arc::new(Semaphore::new(MOST_CONNECTIONS));
-    spawn_local(accept(Rc::clone(shard), listener, open, tls, cluster));
-    let shard = Rc::clone(shard);
+    let open = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    spawn_local(accept(Rc::clone(server), listener, open, tls, cluster));
+    let server = Rc::clone(server);
     spawn_local(async move {
         loop {
-            let rest = with(&shard, |seat, _| seat.rest());
+            let delay = with_driver(&server, |driver, _| driver.until_deadline());
             tokio::select! {
                 // This runs after all ready connections, so their writes are replicated in one batch.
-                () = round.notified() => with(&shard, |seat, engine| seat.flush(engine, now())),
-                Some((to, message)) = tells.recv() => {
-                    with(&shard, |seat, engine| seat.tell(to, message, engine, now()));
+                () = flush_needed.notified() => with_driver(&server, |driver, engine| driver.flush(engine, now())),
+                Some((to, message)) = responses.recv() => {
+                    with_driver(&server, |driver, engine| driver.send_from_controller(to, message, engine, now()));
                 }
-                Some(name) = was_lost.recv() => {
-                    with(&shard, |seat, engine| seat.step(Input::Lost(name), engine, now()));
+                Some(name) = disconnects.recv() => {
+                    with_driver(&server, |driver, engine| driver.step(Input::Disconnected(name), engine, now()));
                 }
-                () = gives_way.notified() => {
-                    with(&shard, |seat, engine| seat.step(Input::GiveWay, engine, now()));
+                () = step_down.notified() => {
+                    with_driver(&server, |driver, engine| driver.step(Input::StepDown, engine, now()));
                 }
-                () = tokio::time::sleep(rest.max(Duration::from_millis(1))) => {
-                    with(&shard, |seat, engine| seat.step(Input::Tick, engine, now()));
+                () = tokio::time::sleep(delay.max(Duration::from_millis(1))) => {
+                    with_driver(&server, |driver, engine| driver.step(Input::Tick, engine, now()));
                 }
             }
         }
     });
-    seen
+    status_receiver
 }
 
 /// Shuts the node down gracefully. Clients are still served in the meantime.
-pub async fn leave(shard: &Shared, mut standing: watch::Receiver<Standing>) {
-    with(shard, |seat, engine| seat.step(Input::Leave, engine, now()));
+pub async fn shut_down(server: &Shared, mut node_status: watch::Receiver<NodeStatus>) {
+    with_driver(server, |driver, engine| {
+        driver.step(Input::Shutdown, engine, now())
+    });
     // The sender is dropped only when the thread ends.
-    let _ = standing.wait_for(|standing| standing.has_left).await;
+    let _ = node_status
+        .wait_for(|node_status| node_status.is_shut_down)
+        .await;
 }
 
-fn with<T: Default>(
-    shard: &Shared,
-    act: impl FnOnce(&mut Seat, &mut quorate_cache_core::Engine) -> T,
+fn with_driver<T: Default>(
+    server: &Shared,
+    act: impl FnOnce(&mut NodeDriver, &mut quorate_cache_core::Engine) -> T,
 ) -> T {
-    let shard = &mut *shard.borrow_mut();
-    let seat = shard.seat.as_mut();
-    seat.map_or_else(T::default, |seat| act(seat, &mut shard.engine))
+    let server = &mut *server.borrow_mut();
+    let driver = server.driver.as_mut();
+    driver.map_or_else(T::default, |driver| act(driver, &mut server.engine))
 }
 
 async fn accept(
-    shard: Shared,
+    server: Shared,
     listener: TcpListener,
     open: Arc<Semaphore>,
     tls: Option<Arc<Tls>>,
@@ -107,34 +115,39 @@ async fn accept(
                     tracing::warn!(%from, "refused a bus connection: too many are open");
                     continue;
                 };
-                let heard = hear(Rc::clone(&shard), stream, tls.clone(), Arc::clone(&cluster));
+                let serving = serve_peer(
+                    Rc::clone(&server),
+                    stream,
+                    tls.clone(),
+                    Arc::clone(&cluster),
+                );
                 spawn_local(async move {
-                    heard.await;
+                    serving.await;
                     drop(permit);
                 });
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept bus connections");
-                tokio::time::sleep(super::ACCEPT_PAUSE).await;
+                tokio::time::sleep(super::ACCEPT_BACKOFF).await;
             }
         }
     }
 }
 
-async fn hear(shard: Shared, stream: TcpStream, tls: Option<Arc<Tls>>, cluster: Arc<str>) {
+async fn serve_peer(server: Shared, stream: TcpStream, tls: Option<Arc<Tls>>, cluster: Arc<str>) {
     let _ = stream.set_nodelay(true);
-    let heard = async {
-        let conn = Conn::accept(stream, tls.as_ref(), Demand::Certificate).await?;
+    let serving = async {
+        let conn = Conn::accept(stream, tls.as_ref(), ClientAuth::Required).await?;
         listen(conn, &cluster, MAX_FRAME, |message| {
-            let shard = &mut *shard.borrow_mut();
-            match &mut shard.seat {
-                Some(seat) => seat.heard(message, &mut shard.engine, now()),
+            let server = &mut *server.borrow_mut();
+            match &mut server.driver {
+                Some(driver) => driver.on_bus_message(message, &mut server.engine, now()),
                 None => Ok(()),
             }
         })
         .await
     };
-    if let Err(error) = heard.await {
+    if let Err(error) = serving.await {
         tracing::debug!(%error, "bus connection closed");
     }
 }

@@ -11,30 +11,30 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use quorate_cache_core::cluster::member::{Barrier, Verdict};
+use quorate_cache_core::cluster::member::{Barrier, Release};
 use quorate_node::conn::Conn;
-use quorate_node::stall::Impatient;
+use quorate_node::write_timeout::WriteTimeout;
 use quorate_resp::Parser;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::clients::Client;
-use super::shard::{SCRATCH, Shard};
-use super::waiting::Waiting;
+use super::server::{READ_BUFFER_BYTES, Server};
+use super::wait::BlockedWait;
 use super::{now, requests};
 
 /// A client that reads none of its replies for this long is disconnected. Tests use a shorter time.
-const STALL: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
+const WRITE_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 60 });
 /// Replies are sent when they reach this size, before more requests run, as long as the client reads them.
-const ENOUGH: usize = 256 << 10;
+const FLUSH_THRESHOLD: usize = 256 << 10;
 /// The capacity that the shared output buffer keeps after a large reply.
-const KEPT: usize = 2 * ENOUGH;
+const RETAINED_OUTPUT_CAPACITY: usize = 2 * FLUSH_THRESHOLD;
 /// This much session state is included in the fixed cost of a connection.
-const LITTLE: usize = 512;
+const BASE_SESSION_BYTES: usize = 512;
 /// The maximum input buffered behind a WAIT. The rest stays in the socket.
-const AHEAD: usize = 256 << 10;
+const READ_AHEAD_BYTES: usize = 256 << 10;
 
 pub struct Connection {
-    conn: Impatient<Conn>,
+    conn: WriteTimeout<Conn>,
     client: Rc<Client>,
     parser: Parser,
     /// Unexecuted input: a partial request, or complete ones that are waiting.
@@ -42,11 +42,11 @@ pub struct Connection {
     /// The length of the prefix of `input` that has been answered already.
     consumed: usize,
     /// Whether `input` may contain complete requests.
-    is_behind: bool,
+    has_buffered_requests: bool,
     /// Whether the first of them waits for slow replicas or a failover.
-    is_early: bool,
+    is_paused: bool,
     /// The WAIT that blocks them.
-    waiting: Option<Waiting>,
+    waiting: Option<BlockedWait>,
     /// The condition for sending the latest replies.
     barrier: Barrier,
     /// Unsent replies, from `sent` on.
@@ -57,22 +57,22 @@ pub struct Connection {
     queued_bytes: usize,
     is_flushed: bool,
     /// Nothing more is read.
-    ends: bool,
+    is_closing: bool,
     /// The memory of the buffers and session, as last charged to the budget.
-    held: usize,
+    accounted_bytes: usize,
 }
 
 impl Connection {
-    pub fn new(conn: Conn, client: Rc<Client>, shard: &Shard) -> Self {
-        let parser = Parser::new(shard.grammar(&client.session.borrow()));
+    pub fn new(conn: Conn, client: Rc<Client>, server: &Server) -> Self {
+        let parser = Parser::new(server.parser_limits(&client.session.borrow()));
         Self {
-            conn: Impatient::new(conn, STALL),
+            conn: WriteTimeout::new(conn, WRITE_TIMEOUT),
             client,
             parser,
             input: Vec::new(),
             consumed: 0,
-            is_behind: false,
-            is_early: false,
+            has_buffered_requests: false,
+            is_paused: false,
             waiting: None,
             barrier: Barrier::default(),
             output: Vec::new(),
@@ -80,59 +80,61 @@ impl Connection {
             queued: VecDeque::new(),
             queued_bytes: 0,
             is_flushed: true,
-            ends: false,
-            held: 0,
+            is_closing: false,
+            accounted_bytes: 0,
         }
     }
 
     /// Serves the connection until either side closes it.
-    pub async fn serve(mut self, shard: &RefCell<Shard>) -> io::Result<()> {
-        let ended = poll_fn(|cx| self.poll(cx, shard)).await;
-        shard.borrow_mut().hold(&mut self.held, 0);
+    pub async fn serve(mut self, server: &RefCell<Server>) -> io::Result<()> {
+        let ended = poll_fn(|cx| self.poll(cx, server)).await;
+        server
+            .borrow_mut()
+            .account_connection(&mut self.accounted_bytes, 0);
         ended
     }
 
-    fn poll(&mut self, cx: &mut Context<'_>, shard: &RefCell<Shard>) -> Poll<io::Result<()>> {
+    fn poll(&mut self, cx: &mut Context<'_>, server: &RefCell<Server>) -> Poll<io::Result<()>> {
         loop {
-            ready!(self.poll_release(cx, shard))?;
+            ready!(self.poll_release(cx, server))?;
             if self.poll_send(cx)?.is_pending() {
-                ready!(self.poll_read_ahead(cx, &mut shard.borrow_mut()))?;
+                ready!(self.poll_read_ahead(cx, &mut server.borrow_mut()))?;
                 continue;
             }
-            if self.ends {
+            if self.is_closing {
                 return Pin::new(&mut self.conn).poll_shutdown(cx);
             }
-            let shard = &mut *shard.borrow_mut();
+            let server = &mut *server.borrow_mut();
             if self.waiting.is_some() {
-                ready!(self.poll_wait(cx, shard))?;
-            } else if self.is_behind {
-                if self.is_early {
-                    ready!(shard.poll_replicas(cx));
+                ready!(self.poll_wait(cx, server))?;
+            } else if self.has_buffered_requests {
+                if self.is_paused {
+                    ready!(server.poll_writable(cx));
                 }
-                self.answer_buffered(shard);
+                self.execute_buffered(server);
             } else {
-                let mut bytes = std::mem::take(&mut shard.scratch);
+                let mut bytes = std::mem::take(&mut server.read_buffer);
                 let read = self.poll_read(cx, &mut bytes);
-                let Poll::Ready(Ok(came @ 1..)) = read else {
-                    shard.scratch = bytes;
+                let Poll::Ready(Ok(received @ 1..)) = read else {
+                    server.read_buffer = bytes;
                     match read {
                         Poll::Ready(ended) => return Poll::Ready(ended.map(drop)),
-                        Poll::Pending if self.client.is_ending(cx) => self.ends = true,
+                        Poll::Pending if self.client.is_closing(cx) => self.is_closing = true,
                         Poll::Pending => {
                             // The buffered replies have been sent by now.
-                            if self.held > 0 {
-                                self.weigh(shard);
+                            if self.accounted_bytes > 0 {
+                                self.account_memory(server);
                             }
                             return Poll::Pending;
                         }
                     }
                     continue;
                 };
-                self.take_in(shard, &bytes[..came]);
-                shard.scratch = bytes;
+                self.on_input(server, &bytes[..received]);
+                server.read_buffer = bytes;
             }
-            self.reply(cx, shard)?;
-            self.weigh(shard);
+            self.reply(cx, server)?;
+            self.account_memory(server);
         }
     }
 
@@ -140,35 +142,39 @@ impl Connection {
     ///
     /// Requests are executed only while they take more memory than the unsent replies. A pipeline of reads therefore waits as
     /// requests, and a pipeline of writes as replies. At a limit it waits until the client reads, or for `WRITE_TIMEOUT`.
-    fn poll_read_ahead(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> Poll<io::Result<()>> {
-        if self.ends {
+    fn poll_read_ahead(
+        &mut self,
+        cx: &mut Context<'_>,
+        server: &mut Server,
+    ) -> Poll<io::Result<()>> {
+        if self.is_closing {
             return Poll::Pending;
         }
         let (unread, unsent) = (self.unread(), self.unsent());
         let growth = match self.input.capacity() - self.input.len() {
-            ..SCRATCH => SCRATCH.max(self.input.capacity() / 4),
+            ..READ_BUFFER_BYTES => READ_BUFFER_BYTES.max(self.input.capacity() / 4),
             _ => 0,
         };
-        let may_read = unread < shard.limits.request && (growth == 0 || shard.has_room(growth));
-        let may_execute = self.is_behind
+        let may_read = unread < server.limits.request && (growth == 0 || server.has_room(growth));
+        let may_execute = self.has_buffered_requests
             && self.waiting.is_none()
-            && unsent < shard.limits.output
-            && shard.has_room(KEPT);
-        if may_execute && (unread >= unsent.max(AHEAD) || !may_read) {
-            if self.is_early {
-                ready!(shard.poll_replicas(cx));
+            && unsent < server.limits.output
+            && server.has_room(RETAINED_OUTPUT_CAPACITY);
+        if may_execute && (unread >= unsent.max(READ_AHEAD_BYTES) || !may_read) {
+            if self.is_paused {
+                ready!(server.poll_writable(cx));
             }
-            self.answer_buffered(shard);
-            self.reply(cx, shard)?;
+            self.execute_buffered(server);
+            self.reply(cx, server)?;
         } else if may_read {
-            let mut bytes = std::mem::take(&mut shard.scratch);
+            let mut bytes = std::mem::take(&mut server.read_buffer);
             let read = self.poll_read(cx, &mut bytes);
-            if let Poll::Ready(Ok(came @ 1..)) = read {
+            if let Poll::Ready(Ok(received @ 1..)) = read {
                 self.input.reserve_exact(growth);
-                self.input.extend_from_slice(&bytes[..came]);
-                self.is_behind = true;
+                self.input.extend_from_slice(&bytes[..received]);
+                self.has_buffered_requests = true;
             }
-            shard.scratch = bytes;
+            server.read_buffer = bytes;
             // A client that has closed its sending side still gets its replies.
             if ready!(read)? == 0 {
                 return Poll::Pending;
@@ -176,7 +182,7 @@ impl Connection {
         } else {
             return Poll::Pending;
         }
-        self.weigh(shard);
+        self.account_memory(server);
         Poll::Ready(Ok(()))
     }
 
@@ -191,29 +197,29 @@ impl Connection {
     }
 
     /// Polls a blocking WAIT. It keeps reading, because that is the only way to notice a disconnect.
-    fn poll_wait(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> Poll<io::Result<()>> {
+    fn poll_wait(&mut self, cx: &mut Context<'_>, server: &mut Server) -> Poll<io::Result<()>> {
         let waiting = self.waiting.as_mut();
-        if waiting.is_none_or(|waiting| waiting.poll(cx, &self.client, shard).is_ready()) {
+        if waiting.is_none_or(|waiting| waiting.poll(cx, &self.client, server).is_ready()) {
             self.waiting = None;
-            self.is_behind = !self.input.is_empty();
+            self.has_buffered_requests = !self.input.is_empty();
             return Poll::Ready(Ok(()));
         }
-        let mut bytes = std::mem::take(&mut shard.scratch);
+        let mut bytes = std::mem::take(&mut server.read_buffer);
         let read = loop {
-            if self.unread() >= AHEAD {
+            if self.unread() >= READ_AHEAD_BYTES {
                 break Ok(());
             }
             match self.poll_read(cx, &mut bytes) {
                 Poll::Ready(Ok(0)) => break Err(io::ErrorKind::UnexpectedEof.into()),
-                Poll::Ready(Ok(came)) => self.input.extend_from_slice(&bytes[..came]),
+                Poll::Ready(Ok(received)) => self.input.extend_from_slice(&bytes[..received]),
                 Poll::Ready(Err(error)) => break Err(error),
                 Poll::Pending => break Ok(()),
             }
         };
-        shard.scratch = bytes;
+        server.read_buffer = bytes;
         read?;
-        self.weigh(shard);
-        match self.ends {
+        self.account_memory(server);
+        match self.is_closing {
             true => Poll::Ready(Ok(())),
             false => Poll::Pending,
         }
@@ -226,21 +232,21 @@ impl Connection {
     }
 
     /// Executes the received requests and buffers the remainder.
-    fn take_in(&mut self, shard: &mut Shard, came: &[u8]) {
+    fn on_input(&mut self, server: &mut Server, received: &[u8]) {
         if self.input.is_empty() {
-            let taken = self.answer(shard, came);
-            self.input.extend_from_slice(&came[taken..]);
+            let taken = self.execute(server, received);
+            self.input.extend_from_slice(&received[taken..]);
             return;
         }
-        self.input.extend_from_slice(came);
-        self.answer_buffered(shard);
+        self.input.extend_from_slice(received);
+        self.execute_buffered(server);
     }
 
     /// Executes buffered requests. The buffer is compacted only when half of it is consumed, to keep copying linear.
-    fn answer_buffered(&mut self, shard: &mut Shard) {
+    fn execute_buffered(&mut self, server: &mut Server) {
         let mut input = std::mem::take(&mut self.input);
         let mut consumed = std::mem::take(&mut self.consumed);
-        consumed += self.answer(shard, &input[consumed..]);
+        consumed += self.execute(server, &input[consumed..]);
         if consumed == input.len() {
             return;
         }
@@ -251,82 +257,86 @@ impl Connection {
     }
 
     /// Executes complete requests while the output has room. Returns the number of consumed bytes.
-    fn answer(&mut self, shard: &mut Shard, input: &[u8]) -> usize {
+    fn execute(&mut self, server: &mut Server, input: &[u8]) -> usize {
         let (now, mut at) = (now(), 0);
-        let came = Instant::now();
-        let mut begun = came;
-        self.client.seen.set(now);
-        shard.look(now);
+        let received = Instant::now();
+        let mut begun = received;
+        self.client.last_active.set(now);
+        server.sample_rss(now);
         let session = &mut *self.client.session.borrow_mut();
-        (self.is_behind, self.is_early) = (false, false);
-        let mut scouted = 0;
-        while !self.ends && self.waiting.is_none() {
-            if shard.output.len() >= ENOUGH {
-                self.is_behind = true;
+        (self.has_buffered_requests, self.is_paused) = (false, false);
+        let mut prefetched = 0;
+        while !self.is_closing && self.waiting.is_none() {
+            if server.output.len() >= FLUSH_THRESHOLD {
+                self.has_buffered_requests = true;
                 break;
             }
             let rest = &input[at..];
             match self.parser.read(rest) {
                 Ok(Some(taken)) => {
                     let is_pipeline = taken < rest.len();
-                    if is_pipeline && at >= scouted && !shard.is_stranger(session) {
-                        scouted = at + shard.scout.look(&shard.engine, session, rest);
+                    if is_pipeline && at >= prefetched && !server.needs_auth(session) {
+                        prefetched = at + server.prefetcher.prefetch(&server.engine, session, rest);
                     }
                     let args = self.parser.args(rest);
-                    if requests::is_early(shard, args) {
-                        (self.is_behind, self.is_early) = (true, true);
+                    if requests::must_wait(server, args) {
+                        (self.has_buffered_requests, self.is_paused) = (true, true);
                         break;
                     }
                     if !args.is_empty() {
-                        let was_known = session.is_known;
-                        let answered =
-                            requests::answer(shard, &self.client, session, args, taken, now);
+                        let was_authenticated = session.is_authenticated;
+                        let executed =
+                            requests::execute(server, &self.client, session, args, taken, now);
                         // One request's end is the next one's start, so the clock is read once per request.
                         let ended = Instant::now();
                         let micros = ended.duration_since(begun).as_micros() as u64;
                         let from = self.client.from;
-                        shard.engine.timed(session, args, micros, now, from);
+                        server
+                            .engine
+                            .record_duration(session, args, micros, now, from);
                         begun = ended;
-                        self.ends = answered.ends;
-                        let waits = answered.waits;
-                        self.waiting = waits.map(|asked| Waiting::new(asked, &self.client));
-                        if answered.wrote || self.barrier == Barrier::default() {
-                            self.barrier = answered.barrier;
+                        self.is_closing = executed.closes;
+                        let waits = executed.wait;
+                        self.waiting = waits.map(|wait| BlockedWait::new(wait, &self.client));
+                        if executed.wrote || self.barrier == Barrier::default() {
+                            self.barrier = executed.barrier;
                         }
-                        if session.is_known != was_known {
-                            self.parser.limit(shard.grammar(session));
+                        if session.is_authenticated != was_authenticated {
+                            self.parser.set_limits(server.parser_limits(session));
                         }
                     }
                     at += taken;
                 }
                 Ok(None) => break,
-                Err(malformed) => {
-                    shard.reply(session).error(malformed);
-                    self.ends = true;
+                Err(error) => {
+                    server.reply(session).error(error);
+                    self.is_closing = true;
                 }
             }
         }
-        if begun > came {
-            let seconds = begun.duration_since(came).as_secs_f64();
-            shard.metrics.seconds.observe(seconds);
+        if begun > received {
+            let seconds = begun.duration_since(received).as_secs_f64();
+            server.metrics.seconds.observe(seconds);
         }
         at
     }
 
     /// Sends the new replies if their barrier holds, and buffers what the socket does not accept.
-    fn reply(&mut self, cx: &mut Context<'_>, shard: &mut Shard) -> io::Result<()> {
+    fn reply(&mut self, cx: &mut Context<'_>, server: &mut Server) -> io::Result<()> {
         // Take the shared buffer, so that no error path leaves these replies to the next client.
-        let mut output = std::mem::take(&mut shard.output);
+        let mut output = std::mem::take(&mut server.output);
         let is_next = self.unsent() == 0;
-        let sent = match self.verdict(cx, shard) {
-            Verdict::Go if is_next => self.send_at_once(cx, &output)?,
-            Verdict::Go | Verdict::Wait => 0,
-            Verdict::Gone => return Err(io::Error::other("this node may no longer be the primary")),
+        let sent = match self.release(cx, server) {
+            Release::Send if is_next => self.send_at_once(cx, &output)?,
+            Release::Send | Release::Wait => 0,
+            Release::Discard => {
+                return Err(io::Error::other("this node may no longer be the primary"));
+            }
         };
         if sent == output.len() {
             output.clear();
-            output.shrink_to(KEPT);
-            shard.output = output;
+            output.shrink_to(RETAINED_OUTPUT_CAPACITY);
+            server.output = output;
         } else if is_next {
             (self.output, self.sent) = (output, sent);
         } else {
@@ -351,27 +361,29 @@ impl Connection {
     }
 
     /// Whether the latest replies may be sent.
-    fn verdict(&mut self, cx: &Context<'_>, shard: &mut Shard) -> Verdict {
-        let verdict = match &mut shard.seat {
-            Some(seat) => seat.verdict(self.barrier, cx),
-            None => Verdict::Go,
+    fn release(&mut self, cx: &Context<'_>, server: &mut Server) -> Release {
+        let release = match &mut server.driver {
+            Some(driver) => driver.release(self.barrier, cx),
+            None => Release::Send,
         };
-        if verdict == Verdict::Go {
+        if release == Release::Send {
             self.barrier = Barrier::default();
         }
-        verdict
+        release
     }
 
     /// Waits until the replies' barrier holds.
-    fn poll_release(&mut self, cx: &Context<'_>, shard: &RefCell<Shard>) -> Poll<io::Result<()>> {
+    fn poll_release(&mut self, cx: &Context<'_>, server: &RefCell<Server>) -> Poll<io::Result<()>> {
         if self.barrier == Barrier::default() {
             return Poll::Ready(Ok(()));
         }
-        match self.verdict(cx, &mut shard.borrow_mut()) {
-            Verdict::Go => Poll::Ready(Ok(())),
-            Verdict::Wait if !self.client.is_ending(cx) => Poll::Pending,
+        match self.release(cx, &mut server.borrow_mut()) {
+            Release::Send => Poll::Ready(Ok(())),
+            Release::Wait if !self.client.is_closing(cx) => Poll::Pending,
             // The replies reflect state that may be lost, so they must not be sent.
-            _ => Poll::Ready(Err(io::Error::other("this node may no longer be the primary"))),
+            _ => Poll::Ready(Err(io::Error::other(
+                "this node may no longer be the primary",
+            ))),
         }
     }
 
@@ -404,14 +416,16 @@ impl Connection {
     }
 
     /// Charges the connection's memory to the budget. A client that uses too much is disconnected, as in Redis.
-    fn weigh(&mut self, shard: &mut Shard) {
+    fn account_memory(&mut self, server: &mut Server) {
         let state = self.client.session.borrow().size() + self.parser.size();
         let buffers = self.input.capacity() + self.output.capacity() + self.queued_bytes;
-        let held = buffers + state.saturating_sub(LITTLE);
-        if held != self.held && !shard.hold(&mut self.held, held) {
-            shard.metrics.overflowed.inc();
+        let held = buffers + state.saturating_sub(BASE_SESSION_BYTES);
+        if held != self.accounted_bytes
+            && !server.account_connection(&mut self.accounted_bytes, held)
+        {
+            server.metrics.overflowed.inc();
             self.drop_output();
-            self.ends = true;
+            self.is_closing = true;
         }
     }
 }

@@ -24,7 +24,7 @@ pub struct Metrics {
     requests: IntCounter,
     errors: IntCounter,
     lookups: IntCounterVec,
-    gone: IntCounterVec,
+    removed: IntCounterVec,
     keys: IntGauge,
     hot_keys: IntGauge,
     clients: IntGauge,
@@ -89,7 +89,7 @@ impl Metrics {
                 "Keyspace hits and misses",
                 "found",
             )?,
-            gone: counters(
+            removed: counters(
                 "quorate_cache_gone_total",
                 "Keys that expired or were evicted",
                 "reason",
@@ -118,25 +118,28 @@ impl Metrics {
         let raise =
             |counter: &IntCounter, to: u64| counter.inc_by(to.saturating_sub(counter.get()));
         self.seconds.flush();
-        let (counted, ledger) = (&report.statistics, &report.ledger);
-        raise(&self.requests, counted.commands);
-        raise(&self.errors, counted.errors);
-        raise(&self.lookups.with_label_values(&["yes"]), counted.hits);
-        raise(&self.lookups.with_label_values(&["no"]), counted.misses);
-        raise(&self.gone.with_label_values(&["expired"]), counted.expired);
-        raise(&self.gone.with_label_values(&["evicted"]), counted.evicted);
+        let (statistics, usage) = (&report.statistics, &report.memory);
+        raise(&self.requests, statistics.commands);
+        raise(&self.errors, statistics.errors);
+        raise(&self.lookups.with_label_values(&["yes"]), statistics.hits);
+        raise(&self.lookups.with_label_values(&["no"]), statistics.misses);
+        raise(
+            &self.removed.with_label_values(&["expired"]),
+            statistics.expired,
+        );
+        raise(
+            &self.removed.with_label_values(&["evicted"]),
+            statistics.evicted,
+        );
         self.keys.set(report.keys as i64);
         self.hot_keys.set(report.hot_keys as i64);
         self.clients.set(report.clients as i64);
-        self.budget.set(ledger.budget as i64);
+        self.budget.set(usage.budget as i64);
         for (part, bytes) in [
-            ("entries", ledger.entries),
-            ("index", ledger.index),
+            ("entries", usage.entries),
+            ("index", usage.index),
             ("program", report.program),
-            (
-                "connections",
-                ledger.declared.saturating_sub(report.program),
-            ),
+            ("connections", usage.external.saturating_sub(report.program)),
         ] {
             self.used.with_label_values(&[part]).set(bytes as i64);
         }

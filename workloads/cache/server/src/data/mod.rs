@@ -1,22 +1,22 @@
 //! The data thread: one engine and all its client connections.
 
-mod answer;
 mod budget;
-mod chosen;
+mod client_filter;
 mod clients;
 mod cluster;
 mod connection;
-mod door;
-mod information;
+mod external_memory;
+mod info;
+mod jobs;
 mod metrics;
-mod outside;
 mod requests;
-mod resident;
-mod shard;
-mod shell;
+mod resp_value;
+mod rss;
+mod server;
+mod server_commands;
 #[cfg(test)]
 mod tests;
-mod waiting;
+mod wait;
 
 use std::cell::RefCell;
 use std::io;
@@ -27,8 +27,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quorate_cache_core::{Ledger, Millis, Statistics};
-use quorate_node::conn::{Conn, Demand};
+use quorate_cache_core::{MemoryUsage, Millis, Statistics};
+use quorate_node::conn::{ClientAuth, Conn};
 use quorate_node::health::Heartbeat;
 use quorate_node::tls::Tls;
 use quorate_wire::cache::CacheMemberStatus;
@@ -40,35 +40,35 @@ use tokio::sync::watch;
 use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 
-pub use answer::Answer;
-pub use door::{Desk, Door, Errands, Lost, open};
+pub use external_memory::{Reservation, ReserveError};
+pub use jobs::{DataHandle, JobContext, JobReceiver, OutcomeUnknown, job_channel};
 pub use metrics::Metrics;
-pub use outside::{NoRoom, Room};
-pub use resident::Resident;
+pub use resp_value::RespValue;
+pub use rss::RssSampler;
 
-use crate::cluster::Place;
+use crate::cluster::ClusterContext;
 use connection::Connection;
-use shard::Shard;
+use server::Server;
 
 /// The maximum interval between reports.
-const REPORT_EVERY: Duration = Duration::from_millis(250);
+const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 /// The TCP keepalive time, as in Redis.
 const KEEPALIVE: Duration = Duration::from_secs(300);
 /// The delay after a failed accept, for example when file descriptors run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The data thread's configuration.
 pub struct Options {
     /// Set in cluster mode.
-    pub place: Option<Place>,
+    pub cluster: Option<ClusterContext>,
     /// Jobs from other threads.
-    pub errands: Errands,
+    pub jobs: JobReceiver,
     /// The engine's settings.
     pub engine: quorate_cache_core::Settings,
     /// The client limits.
     pub limits: Limits,
     /// Samples the resident set size. `None` if the process is shared, as in tests.
-    pub resident: Option<Resident>,
+    pub rss: Option<RssSampler>,
     /// Enables TLS for clients.
     pub tls: Option<Arc<Tls>>,
     /// Touched regularly, for the liveness probe.
@@ -96,7 +96,7 @@ pub struct Limits {
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// The use of the memory budget.
-    pub ledger: Ledger,
+    pub memory: MemoryUsage,
     /// The engine's counters.
     pub statistics: Statistics,
     /// The number of keys.
@@ -116,8 +116,8 @@ impl Report {
             role: None,
             layout: None,
             keys: self.keys,
-            used_bytes: self.ledger.used(),
-            budget_bytes: self.ledger.budget,
+            used_bytes: self.memory.used(),
+            budget_bytes: self.memory.budget,
             hits: self.statistics.hits,
             misses: self.statistics.misses,
             evicted: self.statistics.evicted,
@@ -135,7 +135,7 @@ pub struct Running {
 
 impl Running {
     /// Waits for the thread to exit.
-    pub async fn ended(self) -> io::Result<()> {
+    pub async fn join(self) -> io::Result<()> {
         let ended = tokio::task::spawn_blocking(move || self.thread.join()).await?;
         ended.map_err(|_| io::Error::other("the data thread panicked"))
     }
@@ -174,53 +174,53 @@ async fn serve(
     let listener = TcpListener::from_std(listener)?;
     let address = listener.local_addr()?;
     let Options {
-        place,
-        errands,
+        cluster,
+        jobs,
         tls,
         heartbeat,
         limits,
-        resident,
+        rss,
         engine,
         metrics,
     } = options;
-    let mut shard = Shard::new(engine, limits, address, metrics);
-    shard.outside.resident = resident;
-    let shard = Rc::new(RefCell::new(shard));
-    let left = place.map(|place| cluster::take(&shard, place, tls.clone()));
-    let errands = spawn_local(errands.run(Rc::clone(&shard)));
-    spawn_local(tick(Rc::clone(&shard), reports, heartbeat));
+    let mut server = Server::new(engine, limits, address, metrics);
+    server.external.rss = rss;
+    let server = Rc::new(RefCell::new(server));
+    let node_status = cluster.map(|cluster| cluster::start(&server, cluster, tls.clone()));
+    let jobs = spawn_local(jobs.run(Rc::clone(&server)));
+    spawn_local(tick(Rc::clone(&server), reports, heartbeat));
     // Keep accepting during the failover, so that new clients are redirected to the new primary.
-    let leaves = async {
+    let shutdown = async {
         stop.cancelled().await;
-        if let Some(left) = left {
-            cluster::leave(&shard, left).await;
+        if let Some(node_status) = node_status {
+            cluster::shut_down(&server, node_status).await;
         }
     };
-    let mut leaves = pin!(leaves);
+    let mut shutdown = pin!(shutdown);
     loop {
         let accepted = tokio::select! {
-            () = &mut leaves => break,
+            () = &mut shutdown => break,
             accepted = listener.accept() => accepted,
         };
         match accepted {
             Ok((stream, from)) => {
-                spawn_local(connection(Rc::clone(&shard), stream, from, tls.clone()));
+                spawn_local(connection(Rc::clone(&server), stream, from, tls.clone()));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept connections");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
     drop(listener);
-    let gone = shard.borrow_mut().clients.end_all();
-    gone.notified().await;
+    let drained = server.borrow_mut().clients.close_all();
+    drained.notified().await;
     // Wait for the HTTP listener's jobs too.
-    errands.await.map_err(io::Error::other)
+    jobs.await.map_err(io::Error::other)
 }
 
 async fn connection(
-    shard: Rc<RefCell<Shard>>,
+    server: Rc<RefCell<Server>>,
     stream: TcpStream,
     from: SocketAddr,
     tls: Option<Arc<Tls>>,
@@ -229,44 +229,44 @@ async fn connection(
     let _ = stream.set_nodelay(true);
     let _ = set_socket_keepalive(&stream, true);
     let _ = set_tcp_keepidle(&stream, KEEPALIVE);
-    let client = shard.borrow_mut().clients.add(from, now());
-    let mut conn = match Conn::accept(stream, tls.as_ref(), Demand::Nothing).await {
+    let client = server.borrow_mut().clients.add(from, now());
+    let mut conn = match Conn::accept(stream, tls.as_ref(), ClientAuth::Disabled).await {
         Ok(conn) => conn,
         Err(error) => {
             tracing::info!(%from, %error, "a TLS handshake failed: this port speaks TLS, and the client must trust ca.crt of tls-dir");
-            return shard.borrow_mut().clients.remove(client.id);
+            return server.borrow_mut().clients.remove(client.id);
         }
     };
-    if shard.borrow().is_full() {
+    if server.borrow().is_full() {
         let _ = conn
             .write_all(b"-ERR max number of clients reached\r\n")
             .await;
         let _ = conn.shutdown().await;
-        let mut shard = shard.borrow_mut();
-        shard.metrics.refused.inc();
-        return shard.clients.remove(client.id);
+        let mut server = server.borrow_mut();
+        server.metrics.refused.inc();
+        return server.clients.remove(client.id);
     }
     let id = client.id;
-    let connection = Connection::new(conn, client, &shard.borrow());
-    if let Err(error) = connection.serve(&shard).await {
+    let connection = Connection::new(conn, client, &server.borrow());
+    if let Err(error) = connection.serve(&server).await {
         tracing::debug!(%from, %error, "connection ended");
     }
-    shard.borrow_mut().clients.remove(id);
+    server.borrow_mut().clients.remove(id);
 }
 
 /// Runs active expiry and publishes reports.
-async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbeat: Heartbeat) {
+async fn tick(server: Rc<RefCell<Server>>, reports: watch::Sender<Report>, heartbeat: Heartbeat) {
     let mut report_at = tokio::time::Instant::now();
     loop {
         heartbeat.touch();
-        let next = shard.borrow_mut().tick(now());
+        let next = server.borrow_mut().tick(now());
         if report_at <= tokio::time::Instant::now() {
-            let shard = shard.borrow();
-            if let Some(timeout) = shard.engine.idle_timeout() {
-                shard.clients.end_idle(timeout, now());
+            let server = server.borrow();
+            if let Some(timeout) = server.engine.idle_timeout() {
+                server.clients.close_idle(timeout, now());
             }
-            reports.send_replace(shard.report());
-            report_at += REPORT_EVERY;
+            reports.send_replace(server.report());
+            report_at += REPORT_INTERVAL;
         }
         let due = Duration::from_millis(next.saturating_sub(now()));
         let due = tokio::time::Instant::now() + due;

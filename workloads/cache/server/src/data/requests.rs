@@ -6,133 +6,144 @@ use quorate_cache_core::{Millis, Outcome, Session, Wait};
 use quorate_resp::Args;
 
 use super::clients::Client;
-use super::shard::Shard;
-use super::shell;
+use super::server::Server;
+use super::server_commands;
 
 /// The command that runs a queued transaction.
 const EXEC: &str = "exec";
 
 /// What the connection must do after a request.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Answered {
+pub struct Executed {
     /// Close the connection.
-    pub ends: bool,
+    pub closes: bool,
     /// The condition for sending the reply.
     pub barrier: Barrier,
     /// Whether it wrote, so that its barrier supersedes earlier ones.
     pub wrote: bool,
     /// Block this and later requests until enough replicas have the client's writes.
-    pub waits: Option<Wait>,
+    pub wait: Option<Wait>,
 }
 
 /// Executes a request of `length` bytes.
-pub fn answer(
-    shard: &mut Shard,
+pub fn execute(
+    server: &mut Server,
     client: &Client,
     session: &mut Session,
     args: Args<'_>,
     length: usize,
     now: Millis,
-) -> Answered {
+) -> Executed {
     // Cross-protocol scripting: a web page can make a browser send HTTP here, with commands in the body. Redis does the same.
-    if args.get(0).is_some_and(is_of_http) {
-        return Answered {
-            ends: true,
-            ..Answered::default()
+    if args.get(0).is_some_and(looks_like_http) {
+        return Executed {
+            closes: true,
+            ..Executed::default()
         };
     }
-    let began = shard.output.len();
-    let mut answered = Answered::default();
+    let start = server.output.len();
+    let mut executed = Executed::default();
     let mut overflows = false;
     // The engine applies CLIENT REPLY to its own replies.
     let mut is_silent = session.is_silent();
-    let is_judged = length > shard.limits.key || shard.seat.is_some();
+    let needs_check = length > server.limits.key || server.driver.is_some();
     let command = args
         .get(0)
-        .filter(|_| is_judged)
+        .filter(|_| needs_check)
         .and_then(command::find)
         .map(|command| (command, is_for_keys(command, args)));
-    if !command.is_some_and(|command| is_refused(shard, session, command, args)) {
-        if let (Some(seat), Some((Command { name: EXEC, .. }, _))) = (&shard.seat, command) {
-            session.replicas = seat.written_by(client.wrote.get()).unwrap_or(0);
+    if !command.is_some_and(|command| reject(server, session, command, args)) {
+        if let (Some(driver), Some((Command { name: EXEC, .. }, _))) = (&server.driver, command) {
+            session.replicas = driver
+                .count_acked_replicas(client.last_write.get())
+                .unwrap_or(0);
         }
-        match shard.engine.execute(session, args, now, &mut shard.output) {
+        match server
+            .engine
+            .execute(session, args, now, &mut server.output)
+        {
             Outcome::Done => is_silent = false,
-            Outcome::Close => (answered.ends, is_silent) = (true, false),
+            Outcome::Close => (executed.closes, is_silent) = (true, false),
             Outcome::Overflow => overflows = true,
-            Outcome::Elsewhere { slot } => elsewhere(shard, session, slot),
-            Outcome::Shell(command) => shell::answer(shard, command, client, session, args, now),
-            Outcome::Wait(wait) => answered.waits = Some(wait),
+            Outcome::Redirect { slot } => redirect(server, session, slot),
+            Outcome::Server(command) => {
+                server_commands::execute(server, command, client, session, args, now)
+            }
+            Outcome::Wait(wait) => executed.wait = Some(wait),
         }
-        if let Some(seat) = &mut shard.seat {
-            let (barrier, wrote) = seat.executed(&mut shard.engine, now);
-            answered.wrote = wrote;
+        if let Some(driver) = &mut server.driver {
+            let (barrier, wrote) = driver.on_executed(&mut server.engine, now);
+            executed.wrote = wrote;
             if wrote {
-                client.wrote.set(barrier);
+                client.last_write.set(barrier);
             }
             // Commands without keys, such as CLUSTER INFO, need no lease.
             if wrote || command.is_some_and(|(_, for_keys)| for_keys) {
-                answered.barrier = barrier;
+                executed.barrier = barrier;
             }
         }
     }
     if is_silent {
-        shard.output.truncate(began);
+        server.output.truncate(start);
     }
-    if shard.output.get(began) == Some(&b'-') {
-        shard.metrics.count_error(&shard.output[began..]);
+    if server.output.get(start) == Some(&b'-') {
+        server.metrics.count_error(&server.output[start..]);
     }
-    if answered.wrote {
+    if executed.wrote {
         // The backlog has grown.
-        shard.make_room();
+        server.report_growth();
     }
-    if overflows || shard.output.len() - began > shard.limits.output {
-        shard.output.truncate(began);
-        shard.metrics.overflowed.inc();
-        answered.ends = true;
+    if overflows || server.output.len() - start > server.limits.output {
+        server.output.truncate(start);
+        server.metrics.overflowed.inc();
+        executed.closes = true;
     }
-    answered
+    executed
 }
 
 /// Whether a request has to wait, for slow replicas or for the end of a failover.
-pub fn is_early(shard: &Shard, args: Args<'_>) -> bool {
-    let Some(seat) = shard.seat.as_ref().filter(|seat| seat.pauses_writes()) else {
+pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
+    let Some(driver) = server
+        .driver
+        .as_ref()
+        .filter(|driver| driver.pauses_writes())
+    else {
         return false;
     };
     let command = args.get(0).and_then(command::find);
-    command.is_some_and(|it| may_write(it) || is_for_keys(it, args) && seat.pauses_reads())
+    command.is_some_and(|it| may_write(it) || is_for_keys(it, args) && driver.pauses_reads())
 }
 
-fn is_of_http(name: &[u8]) -> bool {
+fn looks_like_http(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"POST") || name.eq_ignore_ascii_case(b"Host:")
 }
 
 /// Replies with an error and returns true if a key is too long, or if the primary cannot acknowledge the request now.
-fn is_refused(
-    shard: &mut Shard,
+fn reject(
+    server: &mut Server,
     session: &mut Session,
     (command, is_for_keys): (&Command, bool),
     args: Args<'_>,
 ) -> bool {
-    let limit = shard.limits.key;
+    let limit = server.limits.key;
     let longest = command.keys(args).map(<[u8]>::len).max().unwrap_or(0);
     if longest > limit {
-        let words =
+        let message =
             format!("ERR a key of {longest} bytes is longer than limits.maxKeyBytes ({limit})");
-        shard.reply(session).error(words);
-        session.spoil();
+        server.reply(session).error(message);
+        session.abort_transaction();
         return true;
     }
     let runs = !session.is_in_transaction() || command.name == EXEC;
-    let is_judged = is_for_keys && runs && !shard.is_stranger(session);
-    let seat = shard.seat.as_ref().filter(|_| is_judged);
-    let Some(refusal) = seat.and_then(|seat| seat.admits(may_write(command)).err()) else {
+    let needs_check = is_for_keys && runs && !server.needs_auth(session);
+    let driver = server.driver.as_ref().filter(|_| needs_check);
+    let Some(error) = driver.and_then(|driver| driver.admits(may_write(command)).err()) else {
         return false;
     };
     if command.name == EXEC {
         session.discard();
     }
-    shard.reply(session).error(refusal);
+    server.reply(session).error(error);
     true
 }
 
@@ -145,12 +156,14 @@ fn may_write(command: &Command) -> bool {
     command.is_write() || command.name == EXEC
 }
 
-fn elsewhere(shard: &mut Shard, session: &Session, slot: u16) {
-    let route = shard.seat.as_ref().map(|seat| seat.route(slot));
-    let words = match route {
-        Some(Route::Moved(contact)) => format!("MOVED {slot} {}:{}", contact.host, contact.client),
-        Some(Route::Later) => "TRYAGAIN The slot is being migrated".to_owned(),
+fn redirect(server: &mut Server, session: &Session, slot: u16) {
+    let route = server.driver.as_ref().map(|driver| driver.route(slot));
+    let message = match route {
+        Some(Route::Moved(endpoint)) => {
+            format!("MOVED {slot} {}:{}", endpoint.host, endpoint.client)
+        }
+        Some(Route::TryAgain) => "TRYAGAIN The slot is being migrated".to_owned(),
         _ => format!("CLUSTERDOWN Hash slot {slot} not served"),
     };
-    shard.reply(session).error(words);
+    server.reply(session).error(message);
 }

@@ -1,7 +1,7 @@
 //! Tests of the data thread over TCP.
 
 mod memory;
-mod waiting;
+mod wait;
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -31,24 +31,24 @@ struct Member {
 
 impl Member {
     fn start(limits: Limits) -> Self {
-        Self::start_at(None, limits)
+        Self::start_with(None, limits)
     }
 
-    fn start_at(place: Option<Place>, limits: Limits) -> Self {
+    fn start_with(cluster: Option<ClusterContext>, limits: Limits) -> Self {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap();
-        let in_cluster = place.is_some();
+        let in_cluster = cluster.is_some();
         let options = Options {
-            place,
-            errands: open().1,
+            cluster,
+            jobs: job_channel().1,
             engine: quorate_cache_core::Settings {
                 cluster: in_cluster,
                 journal: in_cluster,
                 ..quorate_cache_core::Settings::default()
             },
             limits,
-            resident: None,
+            rss: None,
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),
@@ -73,19 +73,19 @@ impl Member {
 
     fn stop(self) {
         self.stop.cancel();
-        self.runtime.block_on(self.running.ended()).unwrap();
+        self.runtime.block_on(self.running.join()).unwrap();
     }
 }
 
 /// Sends a request and checks the reply.
-fn ask(mut client: &TcpStream, request: &[u8], expected: &str) {
+fn assert_reply(mut client: &TcpStream, request: &[u8], expected: &str) {
     client.write_all(request).unwrap();
     let mut reply = vec![0; expected.len()];
     client.read_exact(&mut reply).unwrap();
     assert_eq!(String::from_utf8_lossy(&reply), expected);
 }
 
-fn rest(mut client: &TcpStream) -> Vec<u8> {
+fn read_to_end(mut client: &TcpStream) -> Vec<u8> {
     let mut rest = Vec::new();
     client.read_to_end(&mut rest).unwrap();
     rest
@@ -95,7 +95,7 @@ fn rest(mut client: &TcpStream) -> Vec<u8> {
 fn requests_are_answered_in_order_whatever_pieces_they_come_in() {
     let member = Member::start(LIMITS);
     let client = member.client();
-    ask(
+    assert_reply(
         &client,
         b"SET a 1\r\nGET a\r\nINCR a\r\n",
         "+OK\r\n$1\r\n1\r\n:2\r\n",
@@ -104,17 +104,17 @@ fn requests_are_answered_in_order_whatever_pieces_they_come_in() {
     for byte in &request[..request.len() - 1] {
         (&client).write_all(&[*byte]).unwrap();
     }
-    ask(&client, b"\n", "+OK\r\n$5\r\nhello\r\n");
+    assert_reply(&client, b"\n", "+OK\r\n$5\r\nhello\r\n");
     member.stop();
 }
 
 #[test]
-fn a_pipeline_whose_replies_nobody_takes_costs_little_and_is_answered_whole() {
+fn a_pipeline_with_large_replies_completes() {
     let member = Member::start(LIMITS);
     let client = member.client();
     let value = "x".repeat(64 << 10);
     let (length, set) = (value.len(), "*3\r\n$3\r\nSET\r\n$1\r\na\r\n");
-    ask(
+    assert_reply(
         &client,
         format!("{set}${length}\r\n{value}\r\n").as_bytes(),
         "+OK\r\n",
@@ -138,12 +138,12 @@ fn a_web_page_cannot_write() {
     for method in ["POST", "PUT", "GET"] {
         let client = member.client();
         let _ = (&client).write_all(format!("{method} / HTTP/1.1\r\n{body}").as_bytes());
-        let mut said = Vec::new();
+        let mut output = Vec::new();
         // Unread input turns the close into a reset.
-        let _ = (&client).read_to_end(&mut said);
-        assert!(!String::from_utf8_lossy(&said).contains("+OK"));
+        let _ = (&client).read_to_end(&mut output);
+        assert!(!String::from_utf8_lossy(&output).contains("+OK"));
     }
-    ask(&member.client(), b"EXISTS pwned\r\n", ":0\r\n");
+    assert_reply(&member.client(), b"EXISTS pwned\r\n", ":0\r\n");
     member.stop();
 }
 
@@ -157,65 +157,65 @@ fn each_limit_has_an_error() {
         long.len(),
         LIMITS.key
     );
-    ask(&client, format!("SET {long} 1\r\n").as_bytes(), &words);
-    ask(
+    assert_reply(&client, format!("SET {long} 1\r\n").as_bytes(), &words);
+    assert_reply(
         &client,
         format!("MULTI\r\nSET a 1\r\nSET {long} 1\r\nEXEC\r\n").as_bytes(),
         &format!(
             "+OK\r\n+QUEUED\r\n{words}-EXECABORT Transaction discarded because of previous errors.\r\n"
         ),
     );
-    ask(
+    assert_reply(
         &client,
         b"*2\r\n$3\r\nGET\r\n$9999999\r\n",
         "-ERR Protocol error: invalid bulk length\r\n",
     );
-    assert_eq!(rest(&client), b"");
+    assert_eq!(read_to_end(&client), b"");
     let others: Vec<_> = (0..LIMITS.clients).map(|_| member.client()).collect();
     others
         .iter()
-        .for_each(|other| ask(other, b"PING\r\n", "+PONG\r\n"));
+        .for_each(|other| assert_reply(other, b"PING\r\n", "+PONG\r\n"));
     assert_eq!(
-        rest(&member.client()),
+        read_to_end(&member.client()),
         b"-ERR max number of clients reached\r\n"
     );
     member.stop();
 }
 
 #[test]
-fn what_came_before_the_end_is_answered() {
+fn shutdown_closes_connections_after_their_replies() {
     let member = Member::start(LIMITS);
     let (client, idle) = (member.client(), member.client());
-    ask(&idle, b"PING\r\n", "+PONG\r\n");
-    ask(&client, b"SET a 1\r\n", "+OK\r\n");
+    assert_reply(&idle, b"PING\r\n", "+PONG\r\n");
+    assert_reply(&client, b"SET a 1\r\n", "+OK\r\n");
     member.stop();
-    assert_eq!((rest(&client), rest(&idle)), (vec![], vec![]));
+    assert_eq!((read_to_end(&client), read_to_end(&idle)), (vec![], vec![]));
 }
 
 #[test]
-fn nobody_gets_the_replies_of_one_who_is_gone() {
+fn replies_to_a_disconnected_client_do_not_leak() {
     let member = Member::start(LIMITS);
     let client = member.client();
-    ask(&client, b"SET secret hunter2\r\n", "+OK\r\n");
+    assert_reply(&client, b"SET secret hunter2\r\n", "+OK\r\n");
     // Many of these disconnect after their request is read and before the reply is sent.
     for _ in 0..200 {
         let gone = member.client();
         set_socket_linger(&gone, Some(Duration::ZERO)).unwrap();
         (&gone).write_all(b"GET secret\r\n").unwrap();
         drop(gone);
-        ask(&client, b"PING\r\n", "+PONG\r\n");
+        assert_reply(&client, b"PING\r\n", "+PONG\r\n");
     }
     member.stop();
 }
 
 #[test]
-fn who_wants_no_replies_gets_none_of_the_shell_either() {
+fn client_reply_also_suppresses_server_commands() {
     let member = Member::start(LIMITS);
     let client = member.client();
     let requests = b"CLIENT REPLY OFF\r\nCLIENT LIST\r\nGET a\r\nCLIENT REPLY ON\r\n";
-    ask(&client, requests, "+OK\r\n");
+    assert_reply(&client, requests, "+OK\r\n");
     let requests = b"CLIENT REPLY SKIP\r\nCLIENT LIST\r\nPING\r\n";
-    ask(&client, requests, "+PONG\r\n");
+    assert_reply(&client, requests, "+PONG\r\n");
     member.stop();
 }
 
@@ -223,14 +223,14 @@ fn who_wants_no_replies_gets_none_of_the_shell_either() {
 fn clients_are_listed_and_killed() {
     let member = Member::start(LIMITS);
     let (client, other) = (member.client(), member.client());
-    ask(&other, b"CLIENT SETNAME other\r\n", "+OK\r\n");
+    assert_reply(&other, b"CLIENT SETNAME other\r\n", "+OK\r\n");
     let address = other.local_addr().unwrap();
-    ask(
+    assert_reply(
         &client,
         format!("CLIENT KILL ADDR {address}\r\n").as_bytes(),
         ":1\r\n",
     );
-    assert_eq!(rest(&other), b"");
+    assert_eq!(read_to_end(&other), b"");
     // The caller is skipped unless it passes SKIPME no.
     for (request, reply) in [
         ("CLIENT KILL 127.0.0.1:1", "-ERR No such client"),
@@ -244,15 +244,15 @@ fn clients_are_listed_and_killed() {
         ("CLIENT LIST ID 1 x", "-ERR Invalid client ID"),
         ("CLIENT KILL ID 1 SKIPME no", ":1"),
     ] {
-        ask(
+        assert_reply(
             &client,
             format!("{request}\r\n").as_bytes(),
             &format!("{reply}\r\n"),
         );
     }
-    assert_eq!(rest(&client), b"");
+    assert_eq!(read_to_end(&client), b"");
     let client = member.client();
-    ask(
+    assert_reply(
         &client,
         b"CLUSTER INFO\r\n",
         "-ERR This instance has cluster support disabled\r\n",
@@ -261,46 +261,46 @@ fn clients_are_listed_and_killed() {
 }
 
 #[test]
-fn clients_are_told_of_their_limit_and_of_each_others_libraries() {
+fn maxclients_and_library_names_are_reported() {
     let member = Member::start(LIMITS);
     let (client, other) = (member.client(), member.client());
-    ask(
+    assert_reply(
         &client,
         b"CONFIG GET maxclients\r\nCONFIG SET maxclients 5\r\n",
         "*2\r\n$10\r\nmaxclients\r\n$1\r\n4\r\n-ERR CONFIG SET failed (possibly related to argument 'maxclients') - \
          can't set immutable config: limits.maxClients says it\r\n",
     );
     let named = b"CLIENT SETINFO lib-name go-redis\r\nCLIENT SETINFO LIB-VER 9.23.0\r\n";
-    ask(&other, named, "+OK\r\n+OK\r\n");
+    assert_reply(&other, named, "+OK\r\n+OK\r\n");
     (&client).write_all(b"CLIENT LIST\r\nQUIT\r\n").unwrap();
-    let said = String::from_utf8(rest(&client)).unwrap();
-    let told: Vec<_> = said
+    let output = String::from_utf8(read_to_end(&client)).unwrap();
+    let lines: Vec<_> = output
         .lines()
         .filter(|line| line.starts_with("id="))
         .collect();
-    assert!(told[0].ends_with(" resp=2 lib-name= lib-ver="), "{said}");
+    assert!(lines[0].ends_with(" resp=2 lib-name= lib-ver="), "{output}");
     assert!(
-        told[1].ends_with(" resp=2 lib-name=go-redis lib-ver=9.23.0"),
-        "{said}"
+        lines[1].ends_with(" resp=2 lib-name=go-redis lib-ver=9.23.0"),
+        "{output}"
     );
     member.stop();
 }
 
 #[test]
-fn slow_requests_are_told_of_with_their_words_and_without_passwords() {
+fn the_slow_log_has_arguments_but_no_passwords() {
     let member = Member::start(LIMITS);
     let client = member.client();
-    let length = |expected: &str| ask(&client, b"SLOWLOG LEN\r\n", expected);
+    let length = |expected: &str| assert_reply(&client, b"SLOWLOG LEN\r\n", expected);
     length(":0\r\n");
-    ask(
+    assert_reply(
         &client,
         b"CONFIG SET slowlog-log-slower-than 0\r\nSLOWLOG RESET\r\n",
         "+OK\r\n+OK\r\n",
     );
-    ask(&client, b"SET a hello\r\nGET b\r\n", "+OK\r\n$-1\r\n");
+    assert_reply(&client, b"SET a hello\r\nGET b\r\n", "+OK\r\n$-1\r\n");
     let refused = "-WRONGPASS invalid username-password pair or user is disabled.\r\n";
-    ask(&client, b"AUTH somebody hunter2\r\n", refused);
-    ask(
+    assert_reply(&client, b"AUTH somebody hunter2\r\n", refused);
+    assert_reply(
         &client,
         b"CONFIG SET slowlog-log-slower-than -1\r\n",
         "+OK\r\n",
@@ -308,10 +308,16 @@ fn slow_requests_are_told_of_with_their_words_and_without_passwords() {
     // RESET, SET and GET; nothing is slow any more by the time CONFIG is answered.
     length(":3\r\n");
     (&client).write_all(b"SLOWLOG GET 2\r\nQUIT\r\n").unwrap();
-    let said = String::from_utf8(rest(&client)).unwrap();
-    let (get, set) = (said.find("$3\r\nGET\r\n$1\r\nb\r\n"), said.find("hello"));
-    assert!(get.is_some() && get < set, "{said}");
+    let output = String::from_utf8(read_to_end(&client)).unwrap();
+    let (get, set) = (
+        output.find("$3\r\nGET\r\n$1\r\nb\r\n"),
+        output.find("hello"),
+    );
+    assert!(get.is_some() && get < set, "{output}");
     let from = client.local_addr().unwrap().to_string();
-    assert!(said.contains(&from) && !said.contains("hunter2"), "{said}");
+    assert!(
+        output.contains(&from) && !output.contains("hunter2"),
+        "{output}"
+    );
     member.stop();
 }

@@ -9,21 +9,21 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
-use quorate_node::http::admission::Held;
+use quorate_node::http::admission::ConnectionUsage;
 use quorate_node::http::base64::Base64;
 use quorate_node::http::body::{Object, object};
 use quorate_node::http::keys::check_key;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request, internal, too_large};
+use quorate_node::http::problem::{ApiError, bad_request, internal, too_large};
 use quorate_resp::Request;
 use quorate_wire::Problem;
 use serde::{Deserialize, Serialize};
 
 use super::Api;
-use super::body::Bounds;
-use super::keys::{Found, KEYS, write};
-use super::refused::{Refused, Stop, checked, no_such_key};
-use crate::data::{Answer, Desk, Room};
+use super::body::BodyLimits;
+use super::error::{HttpError, JobError, checked, no_such_key};
+use super::keys::{KEYS, Lookup, write_request};
+use crate::data::{JobContext, Reservation, RespValue};
 
 /// A batch blocks the data thread, so its size is limited.
 const MAX_OPERATIONS: usize = 1000;
@@ -61,7 +61,7 @@ struct PutBody {
 }
 
 #[derive(Serialize)]
-struct BatchAnswer {
+struct BatchResponse {
     results: Vec<ResultBody>,
 }
 
@@ -92,13 +92,13 @@ impl ResultBody {
         }
     }
 
-    fn refused(refused: Refused) -> Self {
+    fn refused(refused: HttpError) -> Self {
         Self {
-            status: refused.refusal.problem.status,
+            status: refused.error.problem.status,
             value: None,
             ttl_ms: None,
             location: refused.header.map(|(_, value)| value),
-            problem: Some(refused.refusal.problem),
+            problem: Some(refused.error.problem),
         }
     }
 }
@@ -115,11 +115,11 @@ pub async fn batch(
     State(api): State<Arc<Api>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
+    held: ConnectionUsage,
     body: Body,
-) -> Result<Response, Refused> {
+) -> Result<Response, HttpError> {
     Parameters::of(&uri, &[])?;
-    let bounds = Bounds {
+    let bounds = BodyLimits {
         limit: api.limits.request,
         name: "limits.maxRequestBytes",
         // Raw, decoded and in commands.
@@ -127,27 +127,33 @@ pub async fn batch(
     };
     let admission = &api.admission;
     let mut admitted = admission.admit(&held, &headers, bounds.limit, "body", bounds.name)?;
-    let (bytes, mut room) = api.read((&uri, &headers), body, bounds).await?;
+    let (bytes, mut reservation) = api.read_body((&uri, &headers), body, bounds).await?;
     admitted.shrink(bytes.len());
     let operations = api.operations(&bytes)?;
     drop(bytes);
     let keys: Vec<Bytes> = operations.iter().map(|one| one.key.clone()).collect();
     // With base64 and JSON overhead, the values must fit the admission limit for responses.
-    let most = api.limits.output.min(api.limits.request / 2);
-    let of_keys = COPIES_OF_KEY * keys.iter().map(Bytes::len).sum::<usize>();
-    let errand = move |desk: &mut Desk<'_>| {
-        desk.widen(&mut room, of_keys)?;
-        Ok((carry_out(desk, &operations, most, &mut room), room))
+    let max_bytes = api.limits.output.min(api.limits.request / 2);
+    let key_bytes = COPIES_OF_KEY * keys.iter().map(Bytes::len).sum::<usize>();
+    let job = move |context: &mut JobContext<'_>| {
+        context.reserve(&mut reservation, key_bytes)?;
+        Ok((
+            execute(context, &operations, max_bytes, &mut reservation),
+            reservation,
+        ))
     };
-    let (came, room) = api.run(&uri, &headers, errand).await?;
-    let results = keys.iter().zip(came).map(|(key, came)| match came {
-        Ok(result) => result,
-        Err(stop) => ResultBody::refused(api.refused(stop, &path(key))),
-    });
+    let (outcome, reservation) = api.run(&uri, &headers, job).await?;
+    let results = keys
+        .iter()
+        .zip(outcome)
+        .map(|(key, outcome)| match outcome {
+            Ok(result) => result,
+            Err(stop) => ResultBody::refused(api.to_http_error(stop, &path(key))),
+        });
     let results = results.collect();
-    let json = serde_json::to_vec(&BatchAnswer { results });
+    let json = serde_json::to_vec(&BatchResponse { results });
     let json = json.map_err(|_| internal("The response cannot be encoded."))?;
-    let body = admission.answer(&held, room.around(json))?;
+    let body = admission.response_body(&held, reservation.attach(json))?;
     Ok(([(CONTENT_TYPE, "application/json")], body).into_response())
 }
 
@@ -158,29 +164,30 @@ fn path(key: &[u8]) -> Uri {
 }
 
 /// Runs the operations in order. A read fails if the values exceed `max_bytes` in total, or if memory runs out.
-fn carry_out(
-    desk: &mut Desk<'_>,
+fn execute(
+    context: &mut JobContext<'_>,
     operations: &[Operation],
-    mut most: usize,
-    room: &mut Room,
-) -> Vec<Result<ResultBody, Stop>> {
-    let one = |operation: &Operation| -> Result<ResultBody, Stop> {
+    mut max_bytes: usize,
+    reservation: &mut Reservation,
+) -> Vec<Result<ResultBody, JobError>> {
+    let one = |operation: &Operation| -> Result<ResultBody, JobError> {
         let Some(request) = &operation.request else {
-            let found = Found::read(desk, &operation.key, None)?;
-            let value = found.value.ok_or_else(|| Stop::Refused(no_such_key()))?;
-            let left = most.checked_sub(value.len());
-            let answer =
+            let found = Lookup::read(context, &operation.key, None)?;
+            let value = found.value.ok_or_else(|| JobError::Api(no_such_key()))?;
+            let left = max_bytes.checked_sub(value.len());
+            let limit_name =
                 "limits.maxOutputBytes, and half of limits.maxRequestBytes, of the whole response";
-            most = left.ok_or_else(|| Stop::Refused(too_large("value", answer, most)))?;
-            desk.widen(room, COPIES_OF_VALUE * value.len())?;
+            max_bytes =
+                left.ok_or_else(|| JobError::Api(too_large("value", limit_name, max_bytes)))?;
+            context.reserve(reservation, COPIES_OF_VALUE * value.len())?;
             return Ok(ResultBody {
                 value: Some(Base64(value)),
                 ttl_ms: found.ttl,
                 ..ResultBody::of(StatusCode::OK)
             });
         };
-        match checked(desk.ask(request))? {
-            Answer::Integer(0) => Err(Stop::Refused(no_such_key())),
+        match checked(context.execute(request))? {
+            RespValue::Integer(0) => Err(JobError::Api(no_such_key())),
             _ => Ok(ResultBody::of(StatusCode::NO_CONTENT)),
         }
     };
@@ -189,10 +196,10 @@ fn carry_out(
 
 impl Api {
     /// Parses a batch. An error names the path of the invalid field.
-    fn operations(&self, bytes: &[u8]) -> Result<Vec<Operation>, Refusal> {
+    fn operations(&self, bytes: &[u8]) -> Result<Vec<Operation>, ApiError> {
         let miscounted = |length: usize| {
-            let words = format!("There are {length}; there may be 1 to {MAX_OPERATIONS}.");
-            bad_request("operations", words)
+            let message = format!("There are {length}; there may be 1 to {MAX_OPERATIONS}.");
+            bad_request("operations", message)
         };
         // An operation is two JSON objects. Count before parsing, because parsed operations take several times their bytes.
         let length = bytes.iter().filter(|byte| **byte == b'{').count() / 2;
@@ -209,7 +216,7 @@ impl Api {
             .collect()
     }
 
-    fn operation(&self, at: usize, body: OperationBody) -> Result<Operation, Refusal> {
+    fn operation(&self, at: usize, body: OperationBody) -> Result<Operation, ApiError> {
         let (kind, key, request) = match body {
             OperationBody::Get(Object(KeyBody { key })) => ("get", key.0, None),
             OperationBody::Delete(Object(KeyBody { key })) => {
@@ -225,7 +232,7 @@ impl Api {
                 if put.ttl_ms == Some(0) {
                     return Err(bad_request(&field("ttlMs"), "It must be at least 1."));
                 }
-                let request = write(&put.key.0, &put.value.0, put.ttl_ms, None);
+                let request = write_request(&put.key.0, &put.value.0, put.ttl_ms, None);
                 ("put", put.key.0, Some(request))
             }
         };

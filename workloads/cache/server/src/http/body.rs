@@ -6,16 +6,16 @@ use http_body_util::BodyExt;
 use quorate_node::http::problem::{bad_request, slow_body, too_large};
 use tokio::time::timeout;
 
-use super::refused::Refused;
-use super::{Api, PATIENCE};
-use crate::data::{Desk, Room};
+use super::error::HttpError;
+use super::{Api, REQUEST_TIMEOUT};
+use crate::data::{JobContext, Reservation};
 
 /// Smaller bodies need no reservation: each connection's buffers are larger anyway.
-const SMALL: usize = 4 << 10;
+const UNRESERVED_BYTES: usize = 4 << 10;
 
 /// The limits of a request body.
 #[derive(Clone, Copy)]
-pub struct Bounds {
+pub struct BodyLimits {
     /// The maximum size in bytes.
     pub limit: usize,
     /// The limit's field name in the resource.
@@ -26,37 +26,41 @@ pub struct Bounds {
 
 impl Api {
     /// Reads a body with a timeout. The caller must keep the reservation as long as the copies exist.
-    pub(super) async fn read(
+    pub(super) async fn read_body(
         &self,
         (uri, headers): (&Uri, &HeaderMap),
         mut body: Body,
-        bounds: Bounds,
-    ) -> Result<(Vec<u8>, Room), Refused> {
-        let named = body.size_hint().exact().map(|length| length as usize);
-        let (mut bytes, mut room) = (Vec::new(), Room::default());
+        limits: BodyLimits,
+    ) -> Result<(Vec<u8>, Reservation), HttpError> {
+        let content_length = body.size_hint().exact().map(|length| length as usize);
+        let (mut bytes, mut reservation) = (Vec::new(), Reservation::default());
         let read = async move {
             while let Some(frame) = body.frame().await {
                 let unread =
                     |error| bad_request("body", format!("The body cannot be read: {error}."));
-                let piece = frame.map_err(unread)?.into_data().unwrap_or_default();
-                let length = bytes.len() + piece.len();
-                if length > bounds.limit {
-                    return Err(too_large("body", bounds.name, bounds.limit).into());
+                let chunk = frame.map_err(unread)?.into_data().unwrap_or_default();
+                let length = bytes.len() + chunk.len();
+                if length > limits.limit {
+                    return Err(too_large("body", limits.name, limits.limit).into());
                 }
-                if length > SMALL && length * bounds.copies > room.bytes() {
-                    let length = named.unwrap_or(2 * length).clamp(length, bounds.limit);
-                    let more = length * bounds.copies - room.bytes();
-                    let widen = move |desk: &mut Desk<'_>| {
-                        desk.widen(&mut room, more)?;
-                        Ok(room)
+                if length > UNRESERVED_BYTES && length * limits.copies > reservation.bytes() {
+                    let length = content_length
+                        .unwrap_or(2 * length)
+                        .clamp(length, limits.limit);
+                    let more = length * limits.copies - reservation.bytes();
+                    let reserve = move |context: &mut JobContext<'_>| {
+                        context.reserve(&mut reservation, more)?;
+                        Ok(reservation)
                     };
-                    room = self.run(uri, headers, widen).await?;
+                    reservation = self.run(uri, headers, reserve).await?;
                     bytes.reserve_exact(length - bytes.len());
                 }
-                bytes.extend_from_slice(&piece);
+                bytes.extend_from_slice(&chunk);
             }
-            Ok((bytes, room))
+            Ok((bytes, reservation))
         };
-        timeout(PATIENCE, read).await.map_err(|_| slow_body())?
+        timeout(REQUEST_TIMEOUT, read)
+            .await
+            .map_err(|_| slow_body())?
     }
 }

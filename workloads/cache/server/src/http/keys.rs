@@ -8,18 +8,18 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use quorate_node::http::admission::Held;
+use quorate_node::http::admission::ConnectionUsage;
+use quorate_node::http::etags::{Conditions, ReadOutcome};
 use quorate_node::http::keys::key;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request, internal};
-use quorate_node::http::tags::{Conditions, Judgement};
+use quorate_node::http::problem::{ApiError, bad_request, internal};
 use quorate_resp::Request;
 use siphasher::sip128::SipHasher13;
 
-use super::body::Bounds;
-use super::refused::{Refused, Stop, checked, no_such_key};
+use super::body::BodyLimits;
+use super::error::{HttpError, JobError, checked, no_such_key};
 use super::{Api, millis};
-use crate::data::{Answer, Desk};
+use crate::data::{JobContext, RespValue};
 
 /// The path prefix of keys.
 pub const KEYS: &str = "/cache/";
@@ -39,13 +39,18 @@ const TTL_MS: &str = "ttlMs";
 const TOKEN: &str = "lease";
 
 /// The entity tag of a value. It is the same on every member.
-pub fn tag(value: &[u8]) -> String {
+pub fn etag(value: &[u8]) -> String {
     let hash = SipHasher13::new().hash(value);
     format!("\"{:016x}{:016x}\"", hash.h1, hash.h2)
 }
 
 /// Builds a SET, or a FILL if there is a lease token.
-pub fn write(key: &[u8], value: &[u8], ttl: Option<usize>, lease: Option<&[u8]>) -> Request {
+pub fn write_request(
+    key: &[u8],
+    value: &[u8],
+    ttl: Option<usize>,
+    lease: Option<&[u8]>,
+) -> Request {
     let mut request = match lease {
         Some(token) => Request::of([&b"FILL"[..], key, token, value]),
         None => Request::of([&b"SET"[..], key, value]),
@@ -58,16 +63,20 @@ pub fn write(key: &[u8], value: &[u8], ttl: Option<usize>, lease: Option<&[u8]>)
 }
 
 /// Checks `If-Match` and `If-None-Match` against the current value.
-fn judge(desk: &mut Desk<'_>, key: &[u8], conditions: &Conditions) -> Result<(), Stop> {
+fn check_preconditions(
+    context: &mut JobContext<'_>,
+    key: &[u8],
+    conditions: &Conditions,
+) -> Result<(), JobError> {
     if conditions.is_empty() {
         return Ok(());
     }
-    let there = match checked(desk.say([b"GET", key]))? {
-        Answer::Value(value) => Some(tag(&value)),
+    let current = match checked(context.command([b"GET", key]))? {
+        RespValue::Bulk(value) => Some(etag(&value)),
         _ => None,
     };
-    let forbidden = conditions.forbids(there.as_deref());
-    forbidden.map_or(Ok(()), |header| Err(Stop::Failed(header)))
+    let forbidden = conditions.check_write(current.as_deref());
+    forbidden.map_or(Ok(()), |header| Err(JobError::Precondition(header)))
 }
 
 /// `PUT /cache/{key}?ttlMs=&lease=`
@@ -75,42 +84,42 @@ pub async fn put(
     State(api): State<Arc<Api>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
+    held: ConnectionUsage,
     body: Body,
-) -> Result<Response, Refused> {
+) -> Result<Response, HttpError> {
     let key = key(&uri, KEYS, api.limits.key)?;
     let parameters = Parameters::of(&uri, &[TTL_MS, TOKEN])?;
     let (ttl, token) = (millis(&parameters, TTL_MS)?, parameters.bytes(TOKEN));
     let conditions = Conditions::of(&headers)?;
-    let bounds = Bounds {
+    let limits = BodyLimits {
         limit: api.limits.value,
         name: "limits.maxValueBytes",
         // Raw and in a command.
         copies: 2,
     };
     let admission = &api.admission;
-    let mut admitted = admission.admit(&held, &headers, bounds.limit, "body", bounds.name)?;
-    let (value, room) = api.read((&uri, &headers), body, bounds).await?;
+    let mut admitted = admission.admit(&held, &headers, limits.limit, "body", limits.name)?;
+    let (value, reservation) = api.read_body((&uri, &headers), body, limits).await?;
     admitted.shrink(value.len());
-    let request = write(&key, &value, ttl, token.as_deref());
-    let tag = tag(&value);
+    let request = write_request(&key, &value, ttl, token.as_deref());
+    let tag = etag(&value);
     drop(value);
-    let errand = move |desk: &mut Desk<'_>| {
-        let _room = room;
-        judge(desk, &key, &conditions)?;
-        checked(desk.ask(&request))
+    let job = move |context: &mut JobContext<'_>| {
+        let _reservation = reservation;
+        check_preconditions(context, &key, &conditions)?;
+        checked(context.execute(&request))
     };
-    match api.run(&uri, &headers, errand).await? {
-        Answer::Done => Ok((StatusCode::NO_CONTENT, [(ETAG, tag)]).into_response()),
+    match api.run(&uri, &headers, job).await? {
+        RespValue::Status => Ok((StatusCode::NO_CONTENT, [(ETAG, tag)]).into_response()),
         _ => Err(lease_ended().into()),
     }
 }
 
 /// 409: another value may be newer.
-fn lease_ended() -> Refusal {
+fn lease_ended() -> ApiError {
     let detail = "The lease has ended: it took too long, or the key was written or deleted meanwhile. Nothing was changed.";
     let status = StatusCode::CONFLICT;
-    Refusal::new(status, "lease-ended", "Lease ended", detail).field(TOKEN)
+    ApiError::new(status, "lease-ended", "Lease ended", detail).field(TOKEN)
 }
 
 /// `DELETE /cache/{key}`
@@ -118,67 +127,71 @@ pub async fn delete(
     State(api): State<Arc<Api>>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<StatusCode, Refused> {
+) -> Result<StatusCode, HttpError> {
     let key = key(&uri, KEYS, api.limits.key)?;
     Parameters::of(&uri, &[])?;
     let conditions = Conditions::of(&headers)?;
-    let errand = move |desk: &mut Desk<'_>| {
-        judge(desk, &key, &conditions)?;
-        checked(desk.say([b"DEL", &key]))
+    let job = move |context: &mut JobContext<'_>| {
+        check_preconditions(context, &key, &conditions)?;
+        checked(context.command([b"DEL", &key]))
     };
-    match api.run(&uri, &headers, errand).await? {
-        Answer::Integer(1..) => Ok(StatusCode::NO_CONTENT),
+    match api.run(&uri, &headers, job).await? {
+        RespValue::Integer(1..) => Ok(StatusCode::NO_CONTENT),
         _ => Err(no_such_key().into()),
     }
 }
 
 /// The result of a read.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct Lookup {
     pub value: Option<Bytes>,
     pub ttl: Option<i64>,
     /// The integer of the LEASE reply.
-    turn: i64,
+    lease_status: i64,
 }
 
-impl Found {
+impl Lookup {
     /// Reads a key, with `lease` if given.
-    pub fn read(desk: &mut Desk<'_>, key: &[u8], lease: Option<&Request>) -> Result<Self, Stop> {
-        let answer = match lease {
-            Some(lease) => checked(desk.ask(lease))?,
-            None => checked(desk.say([b"GET", key]))?,
+    pub fn read(
+        context: &mut JobContext<'_>,
+        key: &[u8],
+        lease: Option<&Request>,
+    ) -> Result<Self, JobError> {
+        let reply = match lease {
+            Some(lease) => checked(context.execute(lease))?,
+            None => checked(context.command([b"GET", key]))?,
         };
-        let (value, turn) = match answer {
-            Answer::List(parts) => match <[Answer; 2]>::try_from(parts) {
-                Ok([value, Answer::Integer(turn)]) => (value, turn),
+        let (value, lease_status) = match reply {
+            RespValue::Array(parts) => match <[RespValue; 2]>::try_from(parts) {
+                Ok([value, RespValue::Integer(lease_status)]) => (value, lease_status),
                 _ => {
-                    return Err(Stop::Refused(internal(
+                    return Err(JobError::Api(internal(
                         "LEASE returned an unexpected reply.",
                     )));
                 }
             },
             value => (value, 0),
         };
-        let Answer::Value(value) = value else {
+        let RespValue::Bulk(value) = value else {
             return Ok(Self {
-                turn,
+                lease_status,
                 ..Self::default()
             });
         };
-        let ttl = match desk.say([b"PTTL", key]) {
-            Answer::Integer(ttl @ 0..) => Some(ttl),
+        let ttl = match context.command([b"PTTL", key]) {
+            RespValue::Integer(ttl @ 0..) => Some(ttl),
             _ => None,
         };
         Ok(Self {
             value: Some(value),
             ttl,
-            turn,
+            lease_status,
         })
     }
 }
 
 /// Builds a LEASE command if the parameters request one.
-fn lease(key: &[u8], parameters: &Parameters) -> Result<Option<Request>, Refusal> {
+fn lease(key: &[u8], parameters: &Parameters) -> Result<Option<Request>, ApiError> {
     let Some(length) = millis(parameters, LEASE_MS)? else {
         let without = [EARLY_MS, COST_MS]
             .into_iter()
@@ -202,34 +215,36 @@ pub async fn get(
     State(api): State<Arc<Api>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
-) -> Result<Response, Refused> {
+    held: ConnectionUsage,
+) -> Result<Response, HttpError> {
     let key = key(&uri, KEYS, api.limits.key)?;
     let lease = lease(&key, &Parameters::of(&uri, &[LEASE_MS, EARLY_MS, COST_MS])?)?;
     let conditions = Conditions::of(&headers)?;
-    let errand = move |desk: &mut Desk<'_>| Found::read(desk, &key, lease.as_ref());
-    let found = api.run(&uri, &headers, errand).await?;
-    let turn = match found.turn {
+    let job = move |context: &mut JobContext<'_>| Lookup::read(context, &key, lease.as_ref());
+    let found = api.run(&uri, &headers, job).await?;
+    let lease_status = match found.lease_status {
         0 => None,
         token @ 1.. => Some([(LEASE, token.to_string())]),
         wait => Some([(WAIT, wait.unsigned_abs().to_string())]),
     };
     let Some(value) = found.value else {
-        return Ok((turn, no_such_key()).into_response());
+        return Ok((lease_status, no_such_key()).into_response());
     };
-    let tag = tag(&value);
+    let tag = etag(&value);
     let ttl = found.ttl.map(|ttl| [(TTL, ttl.to_string())]);
-    let described = [(ETAG, tag.clone()), (CACHE_CONTROL, "no-cache".to_owned())];
-    Ok(match conditions.judge(&tag) {
-        Judgement::Send => {
-            let body = api.admission.answer(&held, value)?;
+    let cache_headers = [(ETAG, tag.clone()), (CACHE_CONTROL, "no-cache".to_owned())];
+    Ok(match conditions.check_read(&tag) {
+        ReadOutcome::Send => {
+            let body = api.admission.response_body(&held, value)?;
             let kind = [(CONTENT_TYPE, "application/octet-stream")];
-            (turn, ttl, described, kind, body).into_response()
+            (lease_status, ttl, cache_headers, kind, body).into_response()
         }
-        Judgement::NotModified => (StatusCode::NOT_MODIFIED, turn, ttl, described).into_response(),
-        Judgement::Failed => {
-            let stop = Stop::Failed(::http::header::IF_MATCH);
-            api.refused(stop, &uri).into_response()
+        ReadOutcome::NotModified => {
+            (StatusCode::NOT_MODIFIED, lease_status, ttl, cache_headers).into_response()
+        }
+        ReadOutcome::PreconditionFailed => {
+            let stop = JobError::Precondition(::http::header::IF_MATCH);
+            api.to_http_error(stop, &uri).into_response()
         }
     })
 }

@@ -2,9 +2,9 @@
 
 mod batch;
 mod body;
+mod error;
+mod inspect;
 mod keys;
-mod look;
-mod refused;
 #[cfg(test)]
 mod tests;
 
@@ -19,24 +19,24 @@ use bytes::Bytes;
 use quorate_node::http::admission::Admission;
 use quorate_node::http::base64;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request, no_such_method, no_such_path};
+use quorate_node::http::problem::{ApiError, bad_request, no_such_method, no_such_path};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use self::refused::{Refused, Stop, checked, outcome_unknown};
-use crate::cluster::Standing;
-use crate::data::{Desk, Door, Limits};
+use self::error::{HttpError, JobError, checked, outcome_unknown};
+use crate::cluster::NodeStatus;
+use crate::data::{DataHandle, JobContext, Limits};
 
 /// The maximum number of requests in flight.
 const MAX_PENDING: usize = 4096;
 /// The timeout for reading a body, and for a job's acknowledgement.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What the handlers share.
 pub struct Api {
-    door: Door,
+    data: DataHandle,
     /// Set in cluster mode.
-    standing: Option<watch::Receiver<Standing>>,
+    node_status: Option<watch::Receiver<NodeStatus>>,
     limits: Limits,
     admission: Admission,
     /// The scheme and port for redirects. All members have the same.
@@ -47,15 +47,15 @@ pub struct Api {
 impl Api {
     /// The API of a member.
     pub fn new(
-        door: Door,
-        standing: Option<watch::Receiver<Standing>>,
+        data: DataHandle,
+        node_status: Option<watch::Receiver<NodeStatus>>,
         limits: Limits,
         (scheme, port): (&'static str, u16),
     ) -> Self {
         let pending = limits.request.max(limits.value);
         Self {
-            door,
-            standing,
+            data,
+            node_status,
             limits,
             admission: Admission::new(MAX_PENDING, pending),
             scheme,
@@ -73,8 +73,8 @@ impl Api {
             .route("/cache/", keys())
             .route("/cache/{*key}", keys())
             .route("/cache:batch", only(post(batch::batch)))
-            .route("/hot-keys", only(get(look::hot_keys)))
-            .route("/cluster", only(get(look::cluster)))
+            .route("/hot-keys", only(get(inspect::hot_keys)))
+            .route("/cluster", only(get(inspect::cluster)))
             .fallback(|uri: Uri| async move {
                 let api = "/cache/{key}, /cache:batch, /hot-keys and /cluster";
                 no_such_path(uri.path(), api)
@@ -87,35 +87,39 @@ impl Api {
         &self,
         uri: &Uri,
         headers: &HeaderMap,
-        errand: impl FnOnce(&mut Desk<'_>) -> Result<T, Stop> + Send + 'static,
-    ) -> Result<T, Refused> {
-        let said = credentials(headers)?;
-        let came = self.door.run(move |desk| {
-            if let Some((user, password)) = said {
-                checked(desk.say([b"AUTH", &user, &password]))?;
+        job: impl FnOnce(&mut JobContext<'_>) -> Result<T, JobError> + Send + 'static,
+    ) -> Result<T, HttpError> {
+        let given = credentials(headers)?;
+        let result = self.data.run(move |context| {
+            if let Some((user, password)) = given {
+                checked(context.command([b"AUTH", &user, &password]))?;
             }
-            errand(desk)
+            job(context)
         });
-        let came = timeout(PATIENCE, came).await.ok().and_then(Result::ok);
-        let came = came.ok_or_else(outcome_unknown)?;
-        came.map_err(|stop| self.refused(stop, uri))
+        let result = timeout(REQUEST_TIMEOUT, result)
+            .await
+            .ok()
+            .and_then(Result::ok);
+        let result = result.ok_or_else(outcome_unknown)?;
+        result.map_err(|stop| self.to_http_error(stop, uri))
     }
 }
 
 /// The user and password of a Basic `Authorization` header.
-fn credentials(headers: &HeaderMap) -> Result<Option<(Bytes, Bytes)>, Refusal> {
+fn credentials(headers: &HeaderMap) -> Result<Option<(Bytes, Bytes)>, ApiError> {
     let Some(header) = headers.get(AUTHORIZATION) else {
         return Ok(None);
     };
-    let said = header.to_str().ok().and_then(|text| {
-        let (scheme, said) = text.split_once(' ')?;
-        let said = base64::decode(said.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-        let colon = said.iter().position(|byte| *byte == b':')?;
-        Some((said.slice(..colon), said.slice(colon + 1..)))
+    let given = header.to_str().ok().and_then(|text| {
+        let (scheme, given) = text.split_once(' ')?;
+        let given =
+            base64::decode(given.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let colon = given.iter().position(|byte| *byte == b':')?;
+        Some((given.slice(..colon), given.slice(colon + 1..)))
     });
-    let Some((user, password)) = said else {
-        let words = "Give `Basic` and, in base64, `default:` and the password, as `curl -u default:PASSWORD` does.";
-        return Err(bad_request(AUTHORIZATION.as_str(), words));
+    let Some((user, password)) = given else {
+        let message = "Give `Basic` and, in base64, `default:` and the password, as `curl -u default:PASSWORD` does.";
+        return Err(bad_request(AUTHORIZATION.as_str(), message));
     };
     let user = match user.is_empty() {
         true => Bytes::from_static(b"default"),
@@ -125,7 +129,7 @@ fn credentials(headers: &HeaderMap) -> Result<Option<(Bytes, Bytes)>, Refusal> {
 }
 
 /// Parses a positive number of milliseconds.
-fn millis(parameters: &Parameters, name: &str) -> Result<Option<usize>, Refusal> {
+fn millis(parameters: &Parameters, name: &str) -> Result<Option<usize>, ApiError> {
     match parameters.number(name)? {
         Some(0) => Err(bad_request(name, "It must be at least 1.")),
         given => Ok(given),

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use super::*;
-use crate::data::{Metrics, Options, Running, open, start};
+use crate::data::{Metrics, Options, Running, job_channel, start};
 
 const LIMITS: Limits = Limits {
     clients: 4,
@@ -23,7 +23,7 @@ const LIMITS: Limits = Limits {
 
 struct Member {
     routes: Router,
-    door: Door,
+    data: DataHandle,
     running: Running,
     stop: CancellationToken,
 }
@@ -31,32 +31,32 @@ struct Member {
 impl Member {
     async fn start(password: Option<&str>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (door, errands) = open();
+        let (data, jobs) = job_channel();
         let options = Options {
-            place: None,
-            errands,
+            cluster: None,
+            jobs,
             engine: quorate_cache_core::Settings {
                 password: password.map(|password| password.as_bytes().to_vec()),
                 ..quorate_cache_core::Settings::default()
             },
             limits: LIMITS,
-            resident: None,
+            rss: None,
             tls: None,
             heartbeat: Heartbeat::default(),
             metrics: Metrics::new(&Registry::new()).unwrap(),
         };
         let stop = CancellationToken::new();
         let running = start(listener, options, stop.clone()).unwrap();
-        let api = Api::new(door.clone(), None, LIMITS, ("http", 7070));
+        let api = Api::new(data.clone(), None, LIMITS, ("http", 7070));
         Self {
             routes: api.routes(),
-            door,
+            data,
             running,
             stop,
         }
     }
 
-    async fn ask(
+    async fn request(
         &self,
         method: &str,
         path: &str,
@@ -72,7 +72,7 @@ impl Member {
     }
 
     async fn status(&self, method: &str, path: &str, headers: &[(&str, &str)], body: &str) -> u16 {
-        self.ask(method, path, headers, body)
+        self.request(method, path, headers, body)
             .await
             .status()
             .as_u16()
@@ -80,8 +80,8 @@ impl Member {
 
     async fn stop(self) {
         self.stop.cancel();
-        drop((self.routes, self.door));
-        self.running.ended().await.unwrap();
+        drop((self.routes, self.data));
+        self.running.join().await.unwrap();
     }
 }
 
@@ -103,11 +103,11 @@ async fn document(response: Response) -> Value {
 async fn a_key_is_written_read_and_deleted() {
     let member = Member::start(None).await;
     let written = member
-        .ask("PUT", "/cache/a/b?ttlMs=60000", &[], "hello")
+        .request("PUT", "/cache/a/b?ttlMs=60000", &[], "hello")
         .await;
     assert_eq!(written.status(), 204);
     let tag = header(&written, "etag");
-    let read = member.ask("GET", "/cache/a/b", &[], "").await;
+    let read = member.request("GET", "/cache/a/b", &[], "").await;
     assert_eq!(
         (read.status().as_u16(), header(&read, "etag")),
         (200, tag.clone())
@@ -124,37 +124,37 @@ async fn a_key_is_written_read_and_deleted() {
 }
 
 #[tokio::test]
-async fn a_write_may_depend_on_what_is_there() {
+async fn writes_can_be_conditional() {
     let member = Member::start(None).await;
     let nothing = [("if-none-match", "*")];
     assert_eq!(member.status("PUT", "/cache/k", &nothing, "1").await, 204);
     assert_eq!(member.status("PUT", "/cache/k", &nothing, "2").await, 412);
-    let tag = header(&member.ask("GET", "/cache/k", &[], "").await, "etag");
+    let tag = header(&member.request("GET", "/cache/k", &[], "").await, "etag");
     let this = [("if-match", tag.as_str())];
     assert_eq!(member.status("PUT", "/cache/k", &this, "2").await, 204);
     assert_eq!(member.status("DELETE", "/cache/k", &this, "").await, 412);
     assert_eq!(
-        text(member.ask("GET", "/cache/k", &[], "").await).await,
+        text(member.request("GET", "/cache/k", &[], "").await).await,
         "2"
     );
     member.stop().await;
 }
 
 #[tokio::test]
-async fn of_all_who_miss_a_key_one_fetches_it() {
+async fn only_one_client_gets_the_lease() {
     let member = Member::start(None).await;
     let path = "/cache/k?leaseMs=5000";
-    let first = member.ask("GET", path, &[], "").await;
+    let first = member.request("GET", path, &[], "").await;
     let token = header(&first, "quorate-lease");
     assert_eq!(first.status(), 404);
-    let second = member.ask("GET", path, &[], "").await;
+    let second = member.request("GET", path, &[], "").await;
     assert_eq!(header(&second, "quorate-lease"), "");
     let wait: u64 = header(&second, "quorate-lease-wait-ms").parse().unwrap();
     assert!((1..=5000).contains(&wait), "{wait}");
     let fill = format!("/cache/k?lease={token}&ttlMs=60000");
     assert_eq!(member.status("PUT", &fill, &[], "fetched").await, 204);
     assert_eq!(member.status("PUT", &fill, &[], "late").await, 409);
-    let third = member.ask("GET", path, &[], "").await;
+    let third = member.request("GET", path, &[], "").await;
     assert_eq!(header(&third, "quorate-lease"), "");
     assert_eq!(text(third).await, "fetched");
     member.stop().await;
@@ -170,11 +170,11 @@ async fn operations_of_a_batch_succeed_or_fail_each_by_itself() {
         { "get": { "key": "Yg==" } },
         { "delete": { "key": "Yw==" } },
     ] });
-    let answer = member
-        .ask("POST", "/cache:batch", &[], &body.to_string())
+    let response = member
+        .request("POST", "/cache:batch", &[], &body.to_string())
         .await;
-    let answer = document(answer).await;
-    let results = answer["results"].as_array().unwrap();
+    let response = document(response).await;
+    let results = response["results"].as_array().unwrap();
     let statuses: Vec<_> = results.iter().map(|result| &result["status"]).collect();
     assert_eq!(statuses, [200, 204, 200, 404]);
     assert_eq!(
@@ -183,14 +183,14 @@ async fn operations_of_a_batch_succeed_or_fail_each_by_itself() {
     );
     let long = json!({ "operations": [{ "get": { "key": "YWFhYWFhYWFhYWFhYWFhYWFhYWE=" } }] });
     let refused = member
-        .ask("POST", "/cache:batch", &[], &long.to_string())
+        .request("POST", "/cache:batch", &[], &long.to_string())
         .await;
     assert_eq!(document(refused).await["field"], "operations[0].get.key");
     member.stop().await;
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_named() {
+async fn errors_name_the_invalid_field() {
     let member = Member::start(None).await;
     for (method, path, status, field) in [
         ("GET", "/cache/", 400, "key"),
@@ -203,7 +203,7 @@ async fn what_is_wrong_is_named() {
         ("GET", "/cluster", 404, ""),
         ("GET", "/nowhere", 404, ""),
     ] {
-        let refused = member.ask(method, path, &[], "").await;
+        let refused = member.request(method, path, &[], "").await;
         assert_eq!(refused.status(), status, "{method} {path}");
         let problem = document(refused).await;
         assert_eq!(problem["field"].as_str().unwrap_or(""), field, "{problem}");
@@ -216,47 +216,50 @@ async fn what_is_wrong_is_named() {
 #[tokio::test]
 async fn a_body_is_read_only_where_there_is_room_for_its_copies() {
     let member = Member::start(None).await;
-    let less = |desk: &mut Desk<'_>| desk.say([b"CONFIG", b"SET", b"maxmemory", b"4mb"]);
-    member.door.run(less).await.unwrap();
+    let less =
+        |context: &mut JobContext<'_>| context.command([b"CONFIG", b"SET", b"maxmemory", b"4mb"]);
+    member.data.run(less).await.unwrap();
     for (length, status) in [(600 << 10, 507), (500 << 10, 204), (500 << 10, 204)] {
         let body = "x".repeat(length);
         assert_eq!(member.status("PUT", "/cache/a", &[], &body).await, status);
     }
     let get = json!({ "get": { "key": "YQ==" } });
     let batch = |count| json!({ "operations": vec![&get; count] }).to_string();
-    let answer = member.ask("POST", "/cache:batch", &[], &batch(1)).await;
-    assert_eq!(document(answer).await["results"][0]["status"], 507);
+    let response = member.request("POST", "/cache:batch", &[], &batch(1)).await;
+    assert_eq!(document(response).await["results"][0]["status"], 507);
     for count in [0, 1001] {
-        let answer = member.ask("POST", "/cache:batch", &[], &batch(count)).await;
-        assert_eq!(document(answer).await["field"], "operations");
+        let response = member
+            .request("POST", "/cache:batch", &[], &batch(count))
+            .await;
+        assert_eq!(document(response).await["field"], "operations");
     }
     member.stop().await;
 }
 
 #[tokio::test]
-async fn a_password_is_asked_for() {
+async fn requests_require_the_password() {
     let member = Member::start(Some("sesame")).await;
-    let stranger = member.ask("GET", "/cache/a", &[], "").await;
-    assert_eq!(stranger.status(), 401);
-    assert!(header(&stranger, "www-authenticate").starts_with("Basic"));
+    let anonymous = member.request("GET", "/cache/a", &[], "").await;
+    assert_eq!(anonymous.status(), 401);
+    assert!(header(&anonymous, "www-authenticate").starts_with("Basic"));
     assert_eq!(member.status("GET", "/hot-keys", &[], "").await, 401);
-    for (said, status) in [
+    for (authorization, status) in [
         ("Basic ZGVmYXVsdDpzZXNhbWU=", 204),
         ("Basic OnNlc2FtZQ==", 204),
         ("Basic ZGVmYXVsdDp3cm9uZw==", 401),
         ("Bearer sesame", 400),
     ] {
-        let told = member
-            .status("PUT", "/cache/a", &[("authorization", said)], "1")
+        let actual = member
+            .status("PUT", "/cache/a", &[("authorization", authorization)], "1")
             .await;
-        assert_eq!(told, status, "{said}");
+        assert_eq!(actual, status, "{authorization}");
     }
     member.stop().await;
 }
 
 #[test]
-fn a_key_of_another_member_is_found_there() {
-    let api = Api::new(open().0, None, LIMITS, ("http", 7070));
+fn moved_becomes_a_redirect() {
+    let api = Api::new(job_channel().0, None, LIMITS, ("http", 7070));
     let uri: Uri = "/cache/a%20b?leaseMs=5".parse().unwrap();
     for (words, there) in [
         (
@@ -268,13 +271,13 @@ fn a_key_of_another_member_is_found_there() {
             "http://[::1]:7070/cache/a%20b?leaseMs=5",
         ),
     ] {
-        let refused = api.refused(Stop::Error(words.into()), &uri);
-        assert_eq!(refused.refusal.problem.status, 307);
+        let refused = api.to_http_error(JobError::Command(words.into()), &uri);
+        assert_eq!(refused.error.problem.status, 307);
         assert_eq!(refused.header.unwrap().1, there);
     }
-    let refused = api.refused(
-        Stop::Error("CLUSTERDOWN The primary has no lease".into()),
+    let refused = api.to_http_error(
+        JobError::Command("CLUSTERDOWN The primary has no lease".into()),
         &uri,
     );
-    assert_eq!(refused.refusal.problem.status, 503);
+    assert_eq!(refused.error.problem.status, 503);
 }

@@ -3,19 +3,19 @@
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::serve::{Serve, once};
-use super::topics::{check_lengths, refusal, too_late};
-use super::{Broker, forget, offsets};
+use super::dispatch::{Serve, dedup_by_key};
+use super::topics::{check_lengths, rejected, timed_out};
+use super::{Broker, delete_offsets, offsets};
 use crate::Millis;
-use crate::clients::Call;
-use crate::cluster::{Alter, Command, Outcome, Topic};
-use crate::settings::{REPLICAS, TopicSettings};
+use crate::clients::RequestContext;
+use crate::cluster::{AlterTopic, Command, Outcome, Topic};
+use crate::settings::{DEFAULT_REPLICATION_FACTOR, TopicSettings};
 
 /// An error code with its message.
-type Refusal = (ErrorCode, String);
+type ApiError = (ErrorCode, String);
 
 /// The configs of list type.
-const LISTS: [&str; 3] = [
+const LIST_CONFIGS: [&str; 3] = [
     "cleanup.policy",
     "leader.replication.throttled.replicas",
     "follower.replication.throttled.replicas",
@@ -52,37 +52,44 @@ const BROKER_DEFAULTS: [(&str, &str); 16] = [
     ),
 ];
 /// The one topic config that the controller also interprets.
-const LEAST_IN_SYNC: &str = "min.insync.replicas";
+const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 impl Serve for DescribeConfigsRequest {
-    fn serve(self, broker: &mut Broker, _: &Call, _: Millis) -> Option<DescribeConfigsAnswer> {
-        let resources = once(self.resources, |asked| (asked.kind, asked.name.clone()));
-        let resources = resources.into_iter().map(|asked| {
-            let found = match asked.kind {
-                ResourceKind::TOPIC => broker.settings_of_topic(&asked.name),
-                ResourceKind::BROKER => broker.settings_of_broker(&asked.name),
+    fn serve(
+        self,
+        broker: &mut Broker,
+        _: &RequestContext,
+        _: Millis,
+    ) -> Option<DescribeConfigsResponse> {
+        let resources = dedup_by_key(self.resources, |requested| {
+            (requested.kind, requested.name.clone())
+        });
+        let resources = resources.into_iter().map(|requested| {
+            let found = match requested.kind {
+                ResourceKind::TOPIC => broker.settings_of_topic(&requested.name),
+                ResourceKind::BROKER => broker.settings_of_broker(&requested.name),
                 _ => Err(unknown_kind()),
             };
             let (mut settings, refused) = match found {
                 Ok(settings) => (settings, None),
                 Err(refused) => (Vec::new(), Some(refused)),
             };
-            if let Some(wanted) = &asked.settings {
+            if let Some(wanted) = &requested.settings {
                 settings.retain(|setting| wanted.contains(&setting.name));
             }
-            if !self.wants_synonyms {
+            if !self.include_synonyms {
                 settings.iter_mut().for_each(|one| one.synonyms.clear());
             }
-            let (error, message) = refused.map_or_else(Default::default, in_words);
+            let (error, message) = refused.map_or_else(Default::default, error_fields);
             DescribedResource {
                 error,
                 message,
-                kind: asked.kind,
-                name: asked.name,
+                kind: requested.kind,
+                name: requested.name,
                 settings,
             }
         });
-        Some(DescribeConfigsAnswer {
+        Some(DescribeConfigsResponse {
             throttle_ms: 0,
             resources: resources.collect(),
         })
@@ -90,55 +97,75 @@ impl Serve for DescribeConfigsRequest {
 }
 
 impl Serve for IncrementalAlterConfigsRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<AlterConfigsAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<AlterConfigsResponse> {
         let wanted = self.resources.into_iter().map(|resource| {
             let known = broker.alterable(resource.kind, &resource.name);
-            let altered = known.and_then(|topic| broker.alteration(topic, resource.settings));
+            let altered =
+                known.and_then(|topic| broker.incremental_alter(topic, resource.settings));
             (resource.kind, resource.name, altered)
         });
         let wanted = wanted.collect();
-        broker.alter::<Self>(call, wanted, self.only_validates, now);
+        broker.alter::<Self>(call, wanted, self.validate_only, now);
         None
     }
 }
 
 impl Serve for AlterConfigsRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<AlterConfigsAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<AlterConfigsResponse> {
         let wanted = self.resources.into_iter().map(|resource| {
             let known = broker.alterable(resource.kind, &resource.name);
             let altered = known.and_then(|topic| broker.replacement(topic, resource.settings));
             (resource.kind, resource.name, altered)
         });
         let wanted = wanted.collect();
-        broker.alter::<Self>(call, wanted, self.only_validates, now);
+        broker.alter::<Self>(call, wanted, self.validate_only, now);
         None
     }
 }
 
 impl Broker {
-    fn settings_of_topic(&self, name: &str) -> Result<Vec<DescribedSetting>, Refusal> {
-        let topic = self.seat.state.topics.get(name).ok_or_else(no_topic)?;
+    fn settings_of_topic(&self, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+        let topic = self
+            .lifecycle
+            .metadata
+            .topics
+            .get(name)
+            .ok_or_else(no_topic)?;
         // Stored configs were validated, so this fails only on a build older than the one that stored them.
-        let with = self.settings.topic.with(&topic.settings);
+        let with = self.settings.topic.with_overrides(&topic.settings);
         let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
-        let defaults = self.settings.topic.told().into_iter();
-        let defaults = defaults.zip(TopicSettings::default().told());
-        let settings = with.told().into_iter().zip(defaults);
+        let defaults = self.settings.topic.entries().into_iter();
+        let defaults = defaults.zip(TopicSettings::default().entries());
+        let settings = with.entries().into_iter().zip(defaults);
         let settings = settings.map(|((name, value), ((_, here), (_, everywhere)))| {
             let said_here = match here == everywhere {
-                true => Source::DEFAULT,
-                false => Source::BROKER,
+                true => ConfigSource::DEFAULT,
+                false => ConfigSource::BROKER,
             };
             let is_own = topic.settings.iter().any(|own| own.name == name);
-            let own = is_own.then_some((Source::TOPIC, value.clone()));
+            let own = is_own.then_some((ConfigSource::TOPIC, value.clone()));
             let said = own.into_iter().chain([(said_here, here)]);
-            let synonyms = said.map(|(source, value)| SettingSynonym {
+            let synonyms = said.map(|(source, value)| ConfigSynonym {
                 name: name.to_owned(),
                 value: Some(value),
                 source,
             });
-            DescribedSetting {
-                source: if is_own { Source::TOPIC } else { said_here },
+            DescribedConfig {
+                source: if is_own {
+                    ConfigSource::TOPIC
+                } else {
+                    said_here
+                },
                 synonyms: synonyms.collect(),
                 ..described(name, value)
             }
@@ -147,9 +174,9 @@ impl Broker {
     }
 
     /// The effective configs, for a CreateTopics response.
-    pub(super) fn created_settings(&self, name: &str) -> Vec<CreatedSetting> {
+    pub(super) fn created_settings(&self, name: &str) -> Vec<CreatedTopicConfig> {
         let settings = self.settings_of_topic(name).unwrap_or_default().into_iter();
-        let settings = settings.map(|setting| CreatedSetting {
+        let settings = settings.map(|setting| CreatedTopicConfig {
             name: setting.name,
             value: setting.value,
             is_read_only: setting.is_read_only,
@@ -159,7 +186,7 @@ impl Broker {
         settings.collect()
     }
 
-    fn settings_of_broker(&self, name: &str) -> Result<Vec<DescribedSetting>, Refusal> {
+    fn settings_of_broker(&self, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
         let own = &self.settings;
         if !name.is_empty() && name != own.broker.to_string() {
             let why = format!(
@@ -169,7 +196,7 @@ impl Broker {
             return Err((ErrorCode::INVALID_REQUEST, why));
         }
         let listener = format!("PLAINTEXT://{}:{}", own.host, own.port);
-        let replicas = REPLICAS.min(own.brokers);
+        let replicas = DEFAULT_REPLICATION_FACTOR.min(own.brokers);
         let settings = [
             ("advertised.listeners", listener),
             (
@@ -182,16 +209,16 @@ impl Broker {
             ("fetch.max.bytes", own.max_fetch_bytes.to_string()),
             (
                 "group.initial.rebalance.delay.ms",
-                own.first_rebalance_delay.to_string(),
+                own.initial_rebalance_delay.to_string(),
             ),
             (
-                LEAST_IN_SYNC,
-                own.topic.least_in_sync.min(replicas).to_string(),
+                MIN_INSYNC_REPLICAS,
+                own.topic.min_isr.min(replicas).to_string(),
             ),
             ("node.id", own.broker.to_string()),
             (
                 "offsets.retention.minutes",
-                (forget::SILENCE / 60_000).to_string(),
+                (delete_offsets::OFFSETS_RETENTION / 60_000).to_string(),
             ),
             ("offsets.topic.replication.factor", replicas.to_string()),
             (
@@ -206,21 +233,21 @@ impl Broker {
                 offsets::PARTITIONS.to_string(),
             ),
         ];
-        let defaults = own.topic.told().into_iter().filter_map(|(name, value)| {
+        let defaults = own.topic.entries().into_iter().filter_map(|(name, value)| {
             let (_, of_broker) = BROKER_DEFAULTS.iter().find(|one| one.0 == name)?;
             Some((*of_broker, value))
         });
         let settings = settings.into_iter().chain(defaults);
-        let settings = settings.map(|(name, value)| DescribedSetting {
+        let settings = settings.map(|(name, value)| DescribedConfig {
             is_read_only: true,
-            source: Source::BROKER,
+            source: ConfigSource::BROKER,
             ..described(name, value)
         });
         Ok(settings.collect())
     }
 
     /// Rejects a new `max.message.bytes` that no request could carry. Stored values are not checked: the limit may have been lowered.
-    pub(super) fn check_max_message_bytes(&self, new: &[NewSetting]) -> Result<(), Refusal> {
+    pub(super) fn check_max_message_bytes(&self, new: &[ConfigEntry]) -> Result<(), ApiError> {
         let max = self.settings.max_request_bytes;
         let named = new.iter().filter(|one| one.name == "max.message.bytes");
         let mut values = named.filter_map(|one| one.value.as_ref()?.parse::<usize>().ok());
@@ -230,13 +257,18 @@ impl Broker {
         })
     }
 
-    fn alterable(&self, kind: i8, name: &str) -> Result<&Topic, Refusal> {
+    fn alterable(&self, kind: i8, name: &str) -> Result<&Topic, ApiError> {
         match kind {
             ResourceKind::TOPIC if name == offsets::TOPIC => {
                 let why = "the configs of the offsets topic cannot be changed";
                 Err((ErrorCode::POLICY_VIOLATION, why.into()))
             }
-            ResourceKind::TOPIC => self.seat.state.topics.get(name).ok_or_else(no_topic),
+            ResourceKind::TOPIC => self
+                .lifecycle
+                .metadata
+                .topics
+                .get(name)
+                .ok_or_else(no_topic),
             ResourceKind::BROKER => {
                 let why = "broker configs are read-only; edit the CommitLog spec instead";
                 Err((ErrorCode::POLICY_VIOLATION, why.into()))
@@ -246,33 +278,57 @@ impl Broker {
     }
 
     /// Builds the command for an incremental change.
-    fn alteration(&self, topic: &Topic, changes: Vec<ChangedSetting>) -> Result<Alter, Refusal> {
+    fn incremental_alter(
+        &self,
+        topic: &Topic,
+        changes: Vec<AlterConfigOp>,
+    ) -> Result<AlterTopic, ApiError> {
         let mut settings = Vec::new();
-        for ChangedSetting { name, how, value } in changes {
+        for AlterConfigOp {
+            name,
+            operation: how,
+            value,
+        } in changes
+        {
             let value = match how {
-                ChangedSetting::SET => value,
-                ChangedSetting::DELETE => None,
-                _ if LISTS.contains(&name.as_str()) => {
+                AlterConfigOp::SET => value,
+                AlterConfigOp::DELETE => None,
+                _ if LIST_CONFIGS.contains(&name.as_str()) => {
                     let value = value.unwrap_or_default();
-                    Some(self.words(topic, &name, how == ChangedSetting::APPEND, &value)?)
+                    Some(self.edit_list(topic, &name, how == AlterConfigOp::APPEND, &value)?)
                 }
-                _ => return Err((ErrorCode::INVALID_CONFIG, format!("{name} is not a list config"))),
+                _ => {
+                    return Err((
+                        ErrorCode::INVALID_CONFIG,
+                        format!("{name} is not a list config"),
+                    ));
+                }
             };
-            settings.push(NewSetting { name, value });
+            settings.push(ConfigEntry { name, value });
         }
-        self.judged(topic, settings, false)
+        self.validate_alter(topic, settings, false)
     }
 
     /// Builds the command that replaces all configs.
-    fn replacement(&self, topic: &Topic, settings: Vec<NewSetting>) -> Result<Alter, Refusal> {
-        self.judged(topic, settings, true)
+    fn replacement(
+        &self,
+        topic: &Topic,
+        settings: Vec<ConfigEntry>,
+    ) -> Result<AlterTopic, ApiError> {
+        self.validate_alter(topic, settings, true)
     }
 
     /// Appends items to a list config, or subtracts them.
-    fn words(&self, topic: &Topic, name: &str, adds: bool, more: &str) -> Result<String, Refusal> {
-        let with = self.settings.topic.with(&topic.settings);
+    fn edit_list(
+        &self,
+        topic: &Topic,
+        name: &str,
+        adds: bool,
+        more: &str,
+    ) -> Result<String, ApiError> {
+        let with = self.settings.topic.with_overrides(&topic.settings);
         let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
-        let known = with.told().into_iter().find(|(known, _)| *known == name);
+        let known = with.entries().into_iter().find(|(known, _)| *known == name);
         let known = known.map_or_else(String::new, |(_, value)| value);
         let more: Vec<_> = more.split(',').map(str::trim).collect();
         let mut words: Vec<_> = known
@@ -285,92 +341,93 @@ impl Broker {
         Ok(words.join(","))
     }
 
-    fn judged(
+    fn validate_alter(
         &self,
         topic: &Topic,
-        settings: Vec<NewSetting>,
+        settings: Vec<ConfigEntry>,
         replaces: bool,
-    ) -> Result<Alter, Refusal> {
+    ) -> Result<AlterTopic, ApiError> {
         check_lengths(&settings)?;
         self.check_max_message_bytes(&settings)?;
-        let mut alter = Alter {
+        let mut alter = AlterTopic {
             topic: topic.id,
             settings,
             replaces,
-            least_in_sync: 0,
+            min_isr: 0,
         };
         let all = alter.applied(&topic.settings);
-        let with = self.settings.topic.with(&all);
+        let with = self.settings.topic.with_overrides(&all);
         let with = with.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
-        let says = |settings: &[NewSetting]| settings.iter().any(|one| one.name == LEAST_IN_SYNC);
+        let says =
+            |settings: &[ConfigEntry]| settings.iter().any(|one| one.name == MIN_INSYNC_REPLICAS);
         if says(&alter.settings) || replaces && says(&topic.settings) {
-            alter.least_in_sync = with.least_in_sync;
+            alter.min_isr = with.min_isr;
         }
         Ok(alter)
     }
 
-    fn alter<R: Serve<Answer = AlterConfigsAnswer> + 'static>(
+    fn alter<R: Serve<Response = AlterConfigsResponse> + 'static>(
         &mut self,
-        call: &Call,
-        wanted: Vec<(i8, String, Result<Alter, Refusal>)>,
-        only_validates: bool,
+        call: &RequestContext,
+        wanted: Vec<(i8, String, Result<AlterTopic, ApiError>)>,
+        validate_only: bool,
         now: Millis,
     ) {
         let alterations = wanted
             .iter()
             .filter_map(|(_, _, alter)| alter.as_ref().ok());
-        let alterations = alterations.filter(|_| !only_validates);
-        let alterations = alterations.cloned().map(Command::Alter).collect();
+        let alterations = alterations.filter(|_| !validate_only);
+        let alterations = alterations.cloned().map(Command::AlterTopic).collect();
         let call = call.clone();
         let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
             let mut outcomes = outcomes.into_iter().flatten();
             let resources = wanted.into_iter().map(|(kind, name, alter)| {
                 let outcome = match alter {
-                    Err((error, why)) => refusal(error, Some(why)),
-                    Ok(_) if only_validates => Outcome::default(),
-                    Ok(_) => outcomes.next().unwrap_or_else(too_late),
+                    Err((error, why)) => rejected(error, Some(why)),
+                    Ok(_) if validate_only => Outcome::default(),
+                    Ok(_) => outcomes.next().unwrap_or_else(timed_out),
                 };
-                AlteredResource {
+                AlterConfigsResourceResponse {
                     error: outcome.error,
                     message: outcome.message,
                     kind,
                     name,
                 }
             });
-            let answer = AlterConfigsAnswer {
+            let response = AlterConfigsResponse {
                 throttle_ms: 0,
                 resources: resources.collect(),
             };
-            broker.answer::<R>(&call, &answer);
+            broker.respond::<R>(&call, &response);
         };
-        self.ask(alterations, now, Box::new(then));
+        self.call_controller(alterations, now, Box::new(then));
     }
 }
 
-fn described(name: &str, value: String) -> DescribedSetting {
+fn described(name: &str, value: String) -> DescribedConfig {
     let is_number = value.parse::<i64>().is_ok();
-    DescribedSetting {
+    DescribedConfig {
         name: name.to_owned(),
         value: Some(value),
         value_kind: match name {
-            _ if LISTS.contains(&name) => ValueKind::LIST,
-            _ if is_number => ValueKind::NUMBER,
-            _ => ValueKind::TEXT,
+            _ if LIST_CONFIGS.contains(&name) => ConfigType::LIST,
+            _ if is_number => ConfigType::NUMBER,
+            _ => ConfigType::TEXT,
         },
-        ..DescribedSetting::default()
+        ..DescribedConfig::default()
     }
 }
 
-fn in_words((error, why): Refusal) -> (ErrorCode, Option<String>) {
+fn error_fields((error, why): ApiError) -> (ErrorCode, Option<String>) {
     (error, Some(why))
 }
 
-fn no_topic() -> Refusal {
+fn no_topic() -> ApiError {
     let why = "the topic does not exist".into();
     (ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why)
 }
 
-fn unknown_kind() -> Refusal {
+fn unknown_kind() -> ApiError {
     let why = "only topic and broker resources have configs".into();
     (ErrorCode::INVALID_REQUEST, why)
 }

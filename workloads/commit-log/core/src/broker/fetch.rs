@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
-    FetchAnswer, FetchPartition, FetchRequest, FetchTopic, FetchedPartition, FetchedTopic,
+    FetchPartition, FetchRequest, FetchResponse, FetchTopic, FetchedPartition, FetchedTopic,
 };
 
 use super::Broker;
-use super::serve::Serve;
+use super::dispatch::Serve;
 use crate::Millis;
-use crate::clients::{Call, Ticket};
+use crate::clients::{RequestContext, Ticket};
 
 /// The value of an unknown high watermark.
 const UNKNOWN: i64 = -1;
 /// Upper limit for `max_wait_ms`.
-const MOST_PATIENCE: i32 = 5 * 60 * 1000;
+const MAX_WAIT_MS: i32 = 5 * 60 * 1000;
 /// One response uses at most 1/N of the remaining memory budget.
-const SHARE_OF_ROOM: usize = 4;
+const BUDGET_DIVISOR: usize = 4;
 
 /// A fetch that waits for `min_bytes`.
-pub struct Waiting {
-    call: Call,
+pub struct DelayedFetch {
+    call: RequestContext,
     request: FetchRequest,
     due: Millis,
 }
@@ -38,15 +38,20 @@ struct Totals {
 }
 
 impl Serve for FetchRequest {
-    fn serve(mut self, broker: &mut Broker, call: &Call, now: Millis) -> Option<FetchAnswer> {
+    fn serve(
+        mut self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<FetchResponse> {
         if self.session != 0 {
-            return Some(FetchAnswer {
+            return Some(FetchResponse {
                 error: ErrorCode::FETCH_SESSION_ID_NOT_FOUND,
-                ..FetchAnswer::default()
+                ..FetchResponse::default()
             });
         }
         if call.version >= 13 {
-            let topics = broker.seat.state.topics.iter();
+            let topics = broker.lifecycle.metadata.topics.iter();
             let names: BTreeMap<_, _> = topics.map(|(name, topic)| (topic.id, name)).collect();
             for topic in &mut self.topics {
                 topic.name = names
@@ -55,8 +60,8 @@ impl Serve for FetchRequest {
             }
         }
         // Drop duplicate partitions, because each would cost a read.
-        let asked = self.topics.iter().map(|topic| topic.partitions.len());
-        if asked.sum::<usize>() > broker.partitions.len() {
+        let requested = self.topics.iter().map(|topic| topic.partitions.len());
+        if requested.sum::<usize>() > broker.partitions.len() {
             let mut seen = BTreeSet::new();
             for FetchTopic {
                 name, partitions, ..
@@ -64,29 +69,29 @@ impl Serve for FetchRequest {
             {
                 partitions.retain(|one| {
                     broker
-                        .id(name, one.index)
+                        .partition_id(name, one.index)
                         .ok()
                         .is_none_or(|id| seen.insert(id))
                 });
             }
         }
-        let due = now + Millis::from(self.max_wait_ms.clamp(0, MOST_PATIENCE));
+        let due = now + Millis::from(self.max_wait_ms.clamp(0, MAX_WAIT_MS));
         let call = call.clone();
         let request = self;
-        broker.fetch(Waiting { call, request, due }, now);
+        broker.fetch(DelayedFetch { call, request, due }, now);
         None
     }
 }
 
 impl Broker {
     /// Sets how many more record bytes responses may use until the next call. At 0, fetches wait.
-    pub fn set_room(&mut self, bytes: usize) {
-        self.room = bytes;
+    pub fn set_fetch_budget(&mut self, bytes: usize) {
+        self.fetch_budget = bytes;
     }
 
     /// Retries a delayed fetch, and completes it if it is satisfied or expired.
-    pub(super) fn look_again(&mut self, ticket: Ticket, now: Millis) {
-        if let Some(waiting) = self.fetches.remove(&ticket) {
+    pub(super) fn retry_delayed_fetch(&mut self, ticket: Ticket, now: Millis) {
+        if let Some(waiting) = self.delayed_fetches.remove(&ticket) {
             self.deadlines.remove(&(waiting.due, ticket));
             self.watch(&waiting, false);
             self.fetch(waiting, now);
@@ -94,83 +99,83 @@ impl Broker {
     }
 
     /// Responds to a fetch or delays it.
-    fn fetch(&mut self, waiting: Waiting, now: Millis) {
-        let (answer, totals) = self.read(&waiting.request);
+    fn fetch(&mut self, waiting: DelayedFetch, now: Millis) {
+        let (response, totals) = self.read(&waiting.request);
         let bytes = totals.bytes;
         // Whole batches rarely add up to the size limit, so a full response may stay below `min_bytes` for ever.
         let is_full = totals.is_truncated && totals.has_records;
         let is_enough = bytes >= usize::try_from(waiting.request.min_bytes).unwrap_or(0);
         if is_enough || is_full || totals.has_error || waiting.due <= now {
-            self.room = self.room.saturating_sub(bytes);
+            self.fetch_budget = self.fetch_budget.saturating_sub(bytes);
             if bytes > 0 {
-                self.adrift.served(waiting.call.ticket);
+                self.isolation.record_progress(waiting.call.ticket);
             }
-            return self.answer::<FetchRequest>(&waiting.call, &answer);
+            return self.respond::<FetchRequest>(&waiting.call, &response);
         }
         self.watch(&waiting, true);
         let ticket = waiting.call.ticket;
         self.deadlines.insert((waiting.due, ticket));
-        self.fetches.insert(ticket, waiting);
+        self.delayed_fetches.insert(ticket, waiting);
     }
 
-    fn watch(&mut self, waiting: &Waiting, watches: bool) {
+    fn watch(&mut self, waiting: &DelayedFetch, watches: bool) {
         for topic in &waiting.request.topics {
-            for asked in &topic.partitions {
-                if let Ok((_, partition)) = self.partition(&topic.name, asked.index) {
+            for requested in &topic.partitions {
+                if let Ok((_, partition)) = self.partition(&topic.name, requested.index) {
                     partition.watch(waiting.call.ticket, watches);
                 }
             }
         }
     }
 
-    fn read(&mut self, request: &FetchRequest) -> (FetchAnswer, Totals) {
-        let most = usize::try_from(request.max_bytes).unwrap_or(0);
-        let most = most.min(self.settings.max_fetch_bytes);
-        let most = most.min(self.room / SHARE_OF_ROOM);
-        let (mut answer, mut totals) = (FetchAnswer::default(), Totals::default());
+    fn read(&mut self, request: &FetchRequest) -> (FetchResponse, Totals) {
+        let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+        let max_bytes = max_bytes.min(self.settings.max_fetch_bytes);
+        let max_bytes = max_bytes.min(self.fetch_budget / BUDGET_DIVISOR);
+        let (mut response, mut totals) = (FetchResponse::default(), Totals::default());
         for topic in &request.topics {
-            let partitions = topic.partitions.iter().map(|asked| {
-                let left = most.saturating_sub(totals.bytes);
-                self.read_partition(topic, asked, left, &mut totals)
+            let partitions = topic.partitions.iter().map(|requested| {
+                let left = max_bytes.saturating_sub(totals.bytes);
+                self.read_partition(topic, requested, left, &mut totals)
             });
-            answer.topics.push(FetchedTopic {
+            response.topics.push(FetchedTopic {
                 partitions: partitions.collect(),
                 name: topic.name.clone(),
                 id: topic.id,
             });
         }
-        (answer, totals)
+        (response, totals)
     }
 
     fn read_partition(
         &mut self,
         topic: &FetchTopic,
-        asked: &FetchPartition,
-        most: usize,
+        requested: &FetchPartition,
+        max_bytes: usize,
         totals: &mut Totals,
     ) -> FetchedPartition {
-        let at_least_one = !totals.has_records && self.room > 0;
-        let most = most.min(usize::try_from(asked.max_bytes).unwrap_or(0));
+        let at_least_one = !totals.has_records && self.fetch_budget > 0;
+        let max_bytes = max_bytes.min(usize::try_from(requested.max_bytes).unwrap_or(0));
         let mut found = FetchedPartition {
-            index: asked.index,
+            index: requested.index,
             records: Some(bytes::Bytes::new()),
             ..FetchedPartition::default()
         };
         // The topic may have been deleted and created again while the request waited.
-        let current = self.seat.state.topics.get(&topic.name);
+        let current = self.lifecycle.metadata.topics.get(&topic.name);
         let partition = match current.is_some_and(|one| one.id == topic.id) || topic.id == 0 {
-            true => self.partition(&topic.name, asked.index),
+            true => self.partition(&topic.name, requested.index),
             false => Err(ErrorCode::UNKNOWN_TOPIC_ID),
         };
         let read = partition.and_then(|(_, partition)| {
-            partition.check_epoch(asked.leader_epoch)?;
-            found.log_start = partition.log()?.start();
+            partition.check_epoch(requested.leader_epoch)?;
+            found.log_start = partition.log()?.start_offset();
             // A new leader may serve reads before it has a high watermark. It reports none, because clients may have seen a
             // higher one than it knows.
             found.high_watermark = partition.high_watermark().unwrap_or(UNKNOWN);
             // No transaction is ever open.
             found.last_stable = found.high_watermark;
-            partition.fetch(asked.offset, most, at_least_one)
+            partition.fetch(requested.offset, max_bytes, at_least_one)
         });
         match read {
             Ok(fetched) => {

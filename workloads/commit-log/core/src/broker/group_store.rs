@@ -5,13 +5,13 @@
 //!
 //! Brokers that predate these records skip them, because the key does not decode as an offset key.
 
-use quorate_kafka::{ErrorCode, Malformed, Record};
+use quorate_kafka::{DecodeError, ErrorCode, Record};
 
 use super::Broker;
-use super::offsets::{TOPIC, decode, encode, home};
+use super::offsets::{TOPIC, decode, encode, partition_for};
 use crate::clients::Ticket;
 use crate::groups::{Group, Replies};
-use crate::partition::Until;
+use crate::partition::Acks;
 use crate::{Millis, Offset};
 
 /// How long responses wait for the record. Kafka's `offsets.commit.timeout.ms`.
@@ -50,7 +50,9 @@ impl Broker {
             group: name.to_owned(),
         };
         let record = (encode(&key), value.as_ref().map(encode));
-        let (_, end) = self.append_offsets(home(name), &[record], now).ok()?;
+        let (_, end) = self
+            .append_offsets(partition_for(name), &[record], now)
+            .ok()?;
         self.groups.get_mut(name)?.mark_stored();
         Some(end)
     }
@@ -64,8 +66,8 @@ impl Broker {
         now: Millis,
     ) {
         if let Some(end) = self.store_group(&group, now)
-            && let Ok((_, partition)) = self.partition(TOPIC, home(&group))
-            && partition.wait(end, Until::Everywhere, ticket, (0, 0))
+            && let Ok((_, partition)) = self.partition(TOPIC, partition_for(&group))
+            && partition.delay_until_acked(end, Acks::All, ticket, (0, 0))
         {
             let due = now + COMMIT_TIMEOUT;
             self.deadlines.insert((due, ticket));
@@ -103,7 +105,11 @@ impl Broker {
     }
 
     /// Applies a group metadata record while the coordinator loads its partition.
-    pub(super) fn load_group(&mut self, record: &Record<'_>, now: Millis) -> Result<(), Malformed> {
+    pub(super) fn load_group(
+        &mut self,
+        record: &Record<'_>,
+        now: Millis,
+    ) -> Result<(), DecodeError> {
         let key: GroupKey = decode(record.key.unwrap_or_default())?;
         self.groups.remove(&key.group);
         if let Some(value) = record.value {

@@ -20,7 +20,7 @@ quorate_kafka::message! {
         /// A random id, set when the disk is first used.
         incarnation: i64,
         /// The uid of the cluster metadata that this disk belongs to; 0 until it is known.
-        birth: i64 [2..],
+        cluster_uid: i64 [2..],
     }
 }
 
@@ -32,7 +32,7 @@ impl Identity {
                 cluster: own.cluster.clone(),
                 broker: own.broker,
                 incarnation,
-                birth: 0,
+                cluster_uid: 0,
             };
             document::write(&**disk, Path::new(FILE), &new)?;
             return Ok(new);
@@ -52,16 +52,16 @@ impl Identity {
 
     /// Whether the disk belongs to the metadata with this uid. If the metadata was lost and bootstrapped empty, the broker must
     /// not treat its topics as deleted.
-    pub fn belongs(&mut self, disk: &Disk, birth: i64) -> bool {
-        if self.birth == 0 {
+    pub fn belongs_to(&mut self, disk: &Disk, cluster_uid: i64) -> bool {
+        if self.cluster_uid == 0 {
             let known = Self {
-                birth,
+                cluster_uid,
                 ..self.clone()
             };
             if document::write(&**disk, Path::new(FILE), &known).is_ok() {
                 *self = known;
             }
         }
-        self.birth == birth
+        self.cluster_uid == cluster_uid
     }
 }

@@ -6,26 +6,31 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use super::Broker;
-use super::serve::Serve;
+use super::dispatch::Serve;
 use crate::Millis;
-use crate::clients::Call;
-use crate::log::Found;
+use crate::clients::RequestContext;
+use crate::log::TimestampAndOffset;
 
 impl Serve for ListOffsetsRequest {
-    fn serve(self, broker: &mut Broker, _: &Call, _: Millis) -> Option<ListOffsetsAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        _: &RequestContext,
+        _: Millis,
+    ) -> Option<ListOffsetsResponse> {
         let mut seen = BTreeSet::new();
         let topics = self.topics.into_iter().map(|topic| ListedTopic {
             partitions: topic
                 .partitions
                 .iter()
-                .map(|asked| {
+                .map(|requested| {
                     // Each lookup may cost a read. Kafka also rejects duplicate partitions.
-                    let found = match broker.id(&topic.name, asked.index) {
+                    let found = match broker.partition_id(&topic.name, requested.index) {
                         Ok(id) if !seen.insert(id) => Err(ErrorCode::INVALID_REQUEST),
-                        _ => broker.list(&topic.name, asked),
+                        _ => broker.list(&topic.name, requested),
                     };
                     found.unwrap_or_else(|error| ListedPartition {
-                        index: asked.index,
+                        index: requested.index,
                         error,
                         ..ListedPartition::default()
                     })
@@ -33,7 +38,7 @@ impl Serve for ListOffsetsRequest {
                 .collect(),
             name: topic.name,
         });
-        Some(ListOffsetsAnswer {
+        Some(ListOffsetsResponse {
             throttle_ms: 0,
             topics: topics.collect(),
         })
@@ -41,23 +46,28 @@ impl Serve for ListOffsetsRequest {
 }
 
 impl Serve for OffsetForLeaderEpochRequest {
-    fn serve(self, broker: &mut Broker, _: &Call, _: Millis) -> Option<OffsetForLeaderEpochAnswer> {
-        let topics = self.topics.into_iter().map(|topic| EndedTopic {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        _: &RequestContext,
+        _: Millis,
+    ) -> Option<OffsetForLeaderEpochResponse> {
+        let topics = self.topics.into_iter().map(|topic| EpochEndTopic {
             partitions: topic
                 .partitions
                 .iter()
-                .map(|asked| {
-                    let found = broker.end_of_epoch(&topic.name, asked);
-                    found.unwrap_or_else(|error| EndedPartition {
-                        index: asked.index,
+                .map(|requested| {
+                    let found = broker.end_of_epoch(&topic.name, requested);
+                    found.unwrap_or_else(|error| EpochEndOffset {
+                        index: requested.index,
                         error,
-                        ..EndedPartition::default()
+                        ..EpochEndOffset::default()
                     })
                 })
                 .collect(),
             name: topic.name,
         });
-        Some(OffsetForLeaderEpochAnswer {
+        Some(OffsetForLeaderEpochResponse {
             throttle_ms: 0,
             topics: topics.collect(),
         })
@@ -68,22 +78,23 @@ impl Broker {
     fn list(
         &mut self,
         topic: &str,
-        asked: &ListOffsetsPartition,
+        requested: &ListOffsetsPartition,
     ) -> Result<ListedPartition, ErrorCode> {
-        let (_, partition) = self.partition(topic, asked.index)?;
-        partition.check_epoch(asked.leader_epoch)?;
-        let of_record =
-            |found: Option<Found>| found.map_or((-1, -1), |one| (one.timestamp, one.offset));
-        let (timestamp, offset) = match asked.timestamp {
+        let (_, partition) = self.partition(topic, requested.index)?;
+        partition.check_epoch(requested.leader_epoch)?;
+        let of_record = |found: Option<TimestampAndOffset>| {
+            found.map_or((-1, -1), |one| (one.timestamp, one.offset))
+        };
+        let (timestamp, offset) = match requested.timestamp {
             ListOffsetsPartition::LATEST => (-1, partition.high_watermark()?),
             ListOffsetsPartition::EARLIEST | ListOffsetsPartition::EARLIEST_LOCAL => {
-                (-1, partition.log()?.start())
+                (-1, partition.log()?.start_offset())
             }
-            ListOffsetsPartition::NEWEST => of_record(partition.find_max_timestamp()?),
-            time => of_record(partition.find(time)?),
+            ListOffsetsPartition::MAX_TIMESTAMP => of_record(partition.find_max_timestamp()?),
+            time => of_record(partition.find_by_timestamp(time)?),
         };
         Ok(ListedPartition {
-            index: asked.index,
+            index: requested.index,
             error: ErrorCode::NONE,
             timestamp,
             offset,
@@ -94,21 +105,21 @@ impl Broker {
     fn end_of_epoch(
         &mut self,
         topic: &str,
-        asked: &EpochPartition,
-    ) -> Result<EndedPartition, ErrorCode> {
-        let (_, partition) = self.partition(topic, asked.index)?;
-        partition.check_epoch(asked.leader_epoch)?;
+        requested: &EpochPartition,
+    ) -> Result<EpochEndOffset, ErrorCode> {
+        let (_, partition) = self.partition(topic, requested.index)?;
+        partition.check_epoch(requested.leader_epoch)?;
         let (own, log) = (partition.epoch()?, partition.log()?);
-        let found = match asked.epoch {
+        let found = match requested.epoch {
             // The current epoch may have no records yet.
-            epoch if epoch == own => Some((epoch, log.end())),
+            epoch if epoch == own => Some((epoch, log.end_offset())),
             epoch if epoch > own => None,
             epoch => log.end_of_epoch(epoch),
         };
         let (epoch, end) = found.unwrap_or((-1, -1));
-        Ok(EndedPartition {
+        Ok(EpochEndOffset {
             error: ErrorCode::NONE,
-            index: asked.index,
+            index: requested.index,
             epoch,
             end,
         })

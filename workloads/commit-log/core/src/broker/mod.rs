@@ -1,34 +1,34 @@
 //! The broker: dispatches client requests, runs the delayed operations and takes part in the cluster.
 
-mod adrift;
-mod clean;
+mod browse;
+mod cleaner;
 mod configs;
-mod cut;
+mod delete_offsets;
+mod delete_records;
+mod describe_cluster;
+mod describe_groups;
+mod dispatch;
 mod fetch;
-mod forget;
-mod group;
+mod group_coordinator;
 mod group_store;
 mod identity;
-pub(crate) mod inherited;
-mod keep;
-mod life;
+mod isolation;
+mod lifecycle;
 mod list_offsets;
-mod look;
 mod metadata;
 mod offsets;
 mod partitions;
 mod produce;
 mod producer_id;
-mod replicas;
+mod replica_manager;
+mod replication;
 mod scrub;
-mod seat;
-mod serve;
+mod shutdown_marker;
+pub(crate) mod standalone_metadata;
 #[cfg(test)]
 mod tests;
-mod told;
 mod topics;
-mod unread;
-mod volume;
+mod unassigned;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -37,23 +37,23 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_kafka::apis::{OffsetCommitRequest, ProduceRequest};
-use quorate_kafka::{ErrorCode, Request, answer};
+use quorate_kafka::{ErrorCode, Request, encode_response};
 use quorate_store::{Disk, LogError};
 
 use crate::Millis;
-use crate::clients::{Call, ClientId, Clients, Frame, Ticket};
-use crate::cluster::State;
+use crate::clients::{ClientId, Clients, Frame, RequestContext, Ticket};
+use crate::cluster::ClusterMetadata;
 use crate::groups::Group;
 use crate::log::Flush;
-use crate::partition::{Partition, Place};
+use crate::partition::{Partition, ResponseSlot};
 use crate::settings::Settings;
 
-pub use look::{GroupLook, Look, Looked, ReadPartition};
-pub use produce::Produced;
-pub use serve::BadRequest;
+pub use browse::{ConsumerPosition, GroupOverview, PageEnd, RecordPage};
+pub use dispatch::BadRequest;
+pub use produce::ProduceOutcome;
 
 /// `log.retention.check.interval.ms`. Offset expiry runs at the same interval.
-const RETAIN_EVERY: Millis = 30_000;
+const RETENTION_CHECK_INTERVAL: Millis = 30_000;
 
 /// A topic id and partition index. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,39 +78,39 @@ pub struct Broker {
     disk: Disk,
     settings: Settings,
     identity: identity::Identity,
-    life: life::Life,
+    shutdown_marker: shutdown_marker::ShutdownMarker,
     rng: fastrand::Rng,
     clients: Clients,
-    seat: seat::Seat,
-    adrift: adrift::Adrift,
+    lifecycle: lifecycle::BrokerLifecycle,
+    isolation: isolation::Isolation,
     /// The standalone metadata, with which broker 0 bootstraps a cluster.
-    beginning: State,
+    bootstrap_metadata: ClusterMetadata,
     partitions: BTreeMap<PartitionId, Partition>,
     /// Whether some assigned replicas have no log yet.
-    lacks_logs: bool,
+    has_missing_logs: bool,
     /// The partitions that may need a flush.
     dirty: BTreeSet<PartitionId>,
-    followers: BTreeMap<i32, replicas::Follower>,
-    leaders: BTreeMap<i32, replicas::Leader>,
+    followers: BTreeMap<i32, replication::Follower>,
+    leaders: BTreeMap<i32, replication::Leader>,
     last_request: i64,
-    repeat_at: Millis,
+    resend_at: Millis,
     /// Offline replicas that have been reported to the controller.
     repairing: BTreeSet<PartitionId>,
     /// The unused part of this broker's producer id block.
     producer_ids: Range<i64>,
-    produces: BTreeMap<Ticket, produce::Waiting>,
-    produced: Vec<Produced>,
+    delayed_produces: BTreeMap<Ticket, produce::DelayedProduce>,
+    produce_outcomes: Vec<ProduceOutcome>,
     /// The error of the `acks=0` request being served, which closes its connection.
     acks0_error: Option<ErrorCode>,
     /// The machine's clock minus the broker's own, which stands still while the machine is suspended.
     clock_skew: Millis,
-    fetches: BTreeMap<Ticket, fetch::Waiting>,
+    delayed_fetches: BTreeMap<Ticket, fetch::DelayedFetch>,
     /// See [`Broker::set_fetch_budget`].
-    room: usize,
-    commits: BTreeMap<Ticket, offsets::Waiting>,
-    forgetting: BTreeMap<Ticket, forget::Waiting>,
+    fetch_budget: usize,
+    delayed_commits: BTreeMap<Ticket, offsets::DelayedCommit>,
+    delayed_offset_deletes: BTreeMap<Ticket, delete_offsets::DelayedOffsetDelete>,
     group_writes: BTreeMap<Ticket, group_store::PendingWrite>,
-    cuts: BTreeMap<Ticket, cut::Waiting>,
+    delayed_delete_records: BTreeMap<Ticket, delete_records::DelayedDeleteRecords>,
     /// The deadlines of all delayed operations.
     deadlines: BTreeSet<(Millis, Ticket)>,
     groups: BTreeMap<String, Group>,
@@ -123,15 +123,15 @@ pub struct Broker {
     /// An upper estimate of their memory use.
     offset_bytes: usize,
     /// When each group was last active.
-    heard_of: BTreeMap<String, Millis>,
+    group_active_at: BTreeMap<String, Millis>,
     /// Subscribed partitions that no member is assigned to.
-    unread: unread::Unread,
-    retain_at: Millis,
+    unassigned: unassigned::Unassigned,
+    retention_check_at: Millis,
     /// Partitions whose active segment is still to be checked against `segment.ms`.
     to_roll: BTreeSet<PartitionId>,
     /// The partition that was compacted last.
-    cleaned: Option<PartitionId>,
-    scrubbing: scrub::Scrubbing,
+    last_cleaned: Option<PartitionId>,
+    scrubbing: scrub::ScrubProgress,
 }
 
 impl Broker {
@@ -143,50 +143,50 @@ impl Broker {
     pub fn open(disk: Disk, settings: Settings, now: Millis) -> Result<Self, LogError> {
         let mut rng = fastrand::Rng::with_seed(settings.seed);
         let beginning = match settings.brokers {
-            1 => State::default(),
-            _ => inherited::agreed(&*disk, settings.broker)?,
+            1 => ClusterMetadata::default(),
+            _ => standalone_metadata::load(&*disk, settings.broker)?,
         };
         let mut broker = Self {
-            beginning,
+            bootstrap_metadata: beginning,
             identity: identity::Identity::open(&disk, &settings, rng.i64(1..))?,
-            life: life::Life::begin(&disk, settings.machine)?,
-            seat: seat::Seat::new(rng.i64(1..), now),
-            adrift: adrift::Adrift::default(),
+            shutdown_marker: shutdown_marker::ShutdownMarker::open(&disk, settings.boot_id)?,
+            lifecycle: lifecycle::BrokerLifecycle::new(rng.i64(1..), now),
+            isolation: isolation::Isolation::default(),
             rng,
             disk,
             settings,
             clients: Clients::default(),
             partitions: BTreeMap::new(),
-            lacks_logs: false,
+            has_missing_logs: false,
             dirty: BTreeSet::new(),
             followers: BTreeMap::new(),
             leaders: BTreeMap::new(),
             last_request: 0,
-            repeat_at: now,
+            resend_at: now,
             repairing: BTreeSet::new(),
             producer_ids: 0..0,
-            produces: BTreeMap::new(),
-            produced: Vec::new(),
+            delayed_produces: BTreeMap::new(),
+            produce_outcomes: Vec::new(),
             acks0_error: None,
             clock_skew: 0,
-            fetches: BTreeMap::new(),
-            room: usize::MAX,
-            commits: BTreeMap::new(),
-            forgetting: BTreeMap::new(),
+            delayed_fetches: BTreeMap::new(),
+            fetch_budget: usize::MAX,
+            delayed_commits: BTreeMap::new(),
+            delayed_offset_deletes: BTreeMap::new(),
             group_writes: BTreeMap::new(),
-            cuts: BTreeMap::new(),
+            delayed_delete_records: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             groups: BTreeMap::new(),
             group_bytes: 0,
             loaded: BTreeMap::new(),
             offsets: BTreeMap::new(),
             offset_bytes: 0,
-            heard_of: BTreeMap::new(),
-            unread: BTreeMap::new(),
-            retain_at: now + RETAIN_EVERY,
+            group_active_at: BTreeMap::new(),
+            unassigned: BTreeMap::new(),
+            retention_check_at: now + RETENTION_CHECK_INTERVAL,
             to_roll: BTreeSet::new(),
-            cleaned: None,
-            scrubbing: scrub::Scrubbing::default(),
+            last_cleaned: None,
+            scrubbing: scrub::ScrubProgress::default(),
         };
         broker.open_partitions(now)?;
         Ok(broker)
@@ -205,7 +205,7 @@ impl Broker {
     /// Removes a connection.
     pub fn disconnect(&mut self, client: ClientId) {
         self.clients.disconnect(client);
-        self.adrift.forget(client);
+        self.isolation.remove(client);
     }
 
     /// Whether a request may start while earlier ones of its connection are in flight. All others run one at a time, as in Kafka:
@@ -216,8 +216,8 @@ impl Broker {
     }
 
     /// The number of in-flight requests on a connection.
-    pub fn owed(&self, client: ClientId) -> usize {
-        self.clients.owed(client)
+    pub fn in_flight(&self, client: ClientId) -> usize {
+        self.clients.in_flight(client)
     }
 
     /// Handles a request frame without its length prefix.
@@ -230,17 +230,17 @@ impl Broker {
         frame: Bytes,
         now: Millis,
     ) -> Result<(), BadRequest> {
-        serve::request(self, client, frame, now)
+        dispatch::request(self, client, frame, now)
     }
 
     /// Takes the responses that are ready to send.
-    pub fn answers(&mut self) -> Vec<(ClientId, Frame)> {
-        self.clients.answers()
+    pub fn take_responses(&mut self) -> Vec<(ClientId, Frame)> {
+        self.clients.take_responses()
     }
 
     /// Takes the outcomes of the produce requests completed since the last call, for metrics.
-    pub fn produced(&mut self) -> Vec<Produced> {
-        std::mem::take(&mut self.produced)
+    pub fn take_produce_outcomes(&mut self) -> Vec<ProduceOutcome> {
+        std::mem::take(&mut self.produce_outcomes)
     }
 
     /// Starts a flush of every partition with new records.
@@ -250,7 +250,7 @@ impl Broker {
             let partition = self.partitions.get_mut(&id);
             match partition.and_then(Partition::begin_flush) {
                 Some(flush) => flushes.push((id, flush)),
-                None => self.look_after(id, now),
+                None => self.complete_delayed(id, now),
             }
         }
         flushes
@@ -261,17 +261,20 @@ impl Broker {
         &mut self,
         id: PartitionId,
         flush: Flush,
-        became: io::Result<()>,
+        result: io::Result<()>,
         now: Millis,
     ) {
         // The topic may have been deleted in the meantime.
         if let Some(partition) = self.partitions.get_mut(&id) {
-            partition.end_flush(flush, became);
-            if partition.log().is_ok_and(|log| log.flushed() < log.end()) {
+            partition.end_flush(flush, result);
+            if partition
+                .log()
+                .is_ok_and(|log| log.flushed() < log.end_offset())
+            {
                 self.dirty.insert(id);
             }
-            self.changed(id);
-            self.look_after(id, now);
+            self.schedule_replication(id);
+            self.complete_delayed(id, now);
         }
     }
 
@@ -289,28 +292,28 @@ impl Broker {
             .copied()
         {
             self.deadlines.pop_first();
-            self.give_up_produce(ticket);
-            self.answer_cut(ticket);
+            self.expire_produce(ticket);
+            self.complete_delete_records(ticket);
             self.finish_group_write(ticket, ErrorCode::REQUEST_TIMED_OUT);
-            self.look_again(ticket, now);
+            self.retry_delayed_fetch(ticket, now);
         }
-        if self.lacks_logs {
-            self.assign(&Arc::clone(&self.seat.state), now);
+        if self.has_missing_logs {
+            self.reconcile_replicas(&Arc::clone(&self.lifecycle.metadata), now);
         }
-        self.keep_seat(now);
-        self.repeat(now);
-        if self.retain_at <= now {
-            self.retain(now);
-            self.forget_silent(now);
-            self.weigh_offsets();
-            self.look_for_unread(now);
+        self.tick_lifecycle(now);
+        self.resend_positions(now);
+        if self.retention_check_at <= now {
+            self.apply_retention(now);
+            self.expire_offsets(now);
+            self.recount_offset_bytes();
+            self.update_unassigned(now);
             self.repairing.clear();
-            self.retain_at = now + RETAIN_EVERY;
+            self.retention_check_at = now + RETENTION_CHECK_INTERVAL;
         }
         self.roll_segments(now);
-        let next = self.tick_groups(now).min(self.retain_at);
-        let next = next.min(self.seat.due()).min(self.repeat_at);
-        let has_work = self.lacks_logs || !self.to_roll.is_empty();
+        let next = self.tick_groups(now).min(self.retention_check_at);
+        let next = next.min(self.lifecycle.deadline()).min(self.resend_at);
+        let has_work = self.has_missing_logs || !self.to_roll.is_empty();
         let next = if has_work { now } else { next };
         self.deadlines
             .first()
@@ -322,17 +325,17 @@ impl Broker {
     /// # Errors
     /// An I/O error.
     pub fn close(&mut self) -> Result<(), LogError> {
-        self.seat.session = 0;
-        let mut is_whole = true;
+        self.lifecycle.session = 0;
+        let mut is_healthy = true;
         for partition in std::mem::take(&mut self.partitions).into_values() {
             if partition.fault().is_some() {
-                is_whole = false;
+                is_healthy = false;
             } else {
                 partition.close()?;
             }
         }
-        match is_whole {
-            true => self.life.end(&self.disk),
+        match is_healthy {
+            true => self.shutdown_marker.mark_clean(&self.disk),
             false => Ok(()),
         }
     }
@@ -344,7 +347,7 @@ impl Broker {
 
     /// The number of topics, and of local replicas.
     pub fn size(&self) -> (usize, usize) {
-        (self.seat.state.topics.len(), self.partitions.len())
+        (self.lifecycle.metadata.topics.len(), self.partitions.len())
     }
 
     /// The earliest deadline of a delayed operation.
@@ -353,67 +356,67 @@ impl Broker {
     }
 
     /// The offline local replicas: topic, partition index and error.
-    pub fn faults(&self) -> impl Iterator<Item = (&str, i32, &LogError)> {
+    pub fn offline_replicas(&self) -> impl Iterator<Item = (&str, i32, &LogError)> {
         self.partitions.iter().filter_map(|(id, partition)| {
             let fault = partition.fault()?;
-            let (name, _) = self.seat.state.topic(id.topic)?;
+            let (name, _) = self.lifecycle.metadata.topic(id.topic)?;
             Some((name.as_str(), id.index, fault))
         })
     }
 
     /// Whether the disk belongs to the cluster metadata with this uid.
-    fn belongs(&mut self, birth: i64) -> bool {
-        self.identity.belongs(&self.disk, birth)
+    fn belongs_to(&mut self, cluster_uid: i64) -> bool {
+        self.identity.belongs_to(&self.disk, cluster_uid)
     }
 
-    fn answer<R: Request>(&mut self, call: &Call, with: &R::Answer) {
-        let frame = answer::<R>(call.correlation, call.version, with);
-        self.clients.answer(call.ticket, frame);
+    fn respond<R: Request>(&mut self, call: &RequestContext, with: &R::Response) {
+        let frame = encode_response::<R>(call.correlation, call.version, with);
+        self.clients.respond(call.ticket, frame);
     }
 
     /// Schedules flush and replication after an append.
-    fn appended(&mut self, id: PartitionId) {
+    fn on_append(&mut self, id: PartitionId) {
         self.dirty.insert(id);
-        self.changed(id);
+        self.schedule_replication(id);
     }
 
     /// Advances a partition's high watermark and completes its delayed operations.
-    fn look_after(&mut self, id: PartitionId, now: Millis) {
+    fn complete_delayed(&mut self, id: PartitionId, now: Millis) {
         let Some(partition) = self.partitions.get_mut(&id) else {
             return;
         };
-        let progress = partition.progress();
+        let progress = partition.complete_delayed();
         for (ticket, place, error) in progress.acknowledged {
             self.acknowledge(ticket, place, error);
         }
-        self.keep_groups(id, now);
+        self.update_coordinator(id, now);
         for ticket in progress.readers {
-            self.look_again(ticket, now);
+            self.retry_delayed_fetch(ticket, now);
         }
     }
 
-    fn look_after_all(&mut self, now: Millis) {
+    fn complete_all_delayed(&mut self, now: Millis) {
         for id in self.partitions.keys().copied().collect::<Vec<_>>() {
-            self.look_after(id, now);
+            self.complete_delayed(id, now);
         }
     }
 
-    fn acknowledge(&mut self, ticket: Ticket, place: Place, error: ErrorCode) {
-        self.adrift.served(ticket);
-        if self.commits.contains_key(&ticket) {
+    fn acknowledge(&mut self, ticket: Ticket, place: ResponseSlot, error: ErrorCode) {
+        self.isolation.record_progress(ticket);
+        if self.delayed_commits.contains_key(&ticket) {
             self.acknowledge_commit(ticket, error);
         } else if self.group_writes.contains_key(&ticket) {
             self.finish_group_write(ticket, error);
-        } else if self.forgetting.contains_key(&ticket) {
-            self.acknowledge_forgetting(ticket, place, error);
+        } else if self.delayed_offset_deletes.contains_key(&ticket) {
+            self.acknowledge_offset_delete(ticket, place, error);
         } else {
             self.acknowledge_produce(ticket, place, error);
         }
     }
 
     /// Resolves a topic name and partition index, whether or not the replica is local.
-    fn id(&self, topic: &str, index: i32) -> Result<PartitionId, ErrorCode> {
-        let topic = self.seat.state.topics.get(topic);
+    fn partition_id(&self, topic: &str, index: i32) -> Result<PartitionId, ErrorCode> {
+        let topic = self.lifecycle.metadata.topics.get(topic);
         let has_it = |partitions: usize| (0..partitions as i32).contains(&index);
         let topic = topic.filter(|topic| has_it(topic.partitions.len()));
         let topic = topic.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?.id;
@@ -426,7 +429,7 @@ impl Broker {
         topic: &str,
         index: i32,
     ) -> Result<(PartitionId, &mut Partition), ErrorCode> {
-        let id = self.id(topic, index)?;
+        let id = self.partition_id(topic, index)?;
         let found = self.partitions.get_mut(&id).map(|found| (id, found));
         found.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }

@@ -6,15 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorate_kafka::apis::*;
 use quorate_kafka::{
-    Batch, ErrorCode, Malformed, NewRecord, Reader, Record, Stamp, Value, Version, Writer, batch_of,
+    Batch, DecodeError, ErrorCode, NewRecord, ProducerStamp, Reader, Record, Value, Version,
+    Writer, build_batch,
 };
 
-use super::serve::{Serve, once};
-use super::topics::Wanted;
+use super::dispatch::{Serve, dedup_by_key};
+use super::topics::TopicSpec;
 use super::{Broker, PartitionId, group_store};
-use crate::clients::{Call, Ticket};
+use crate::clients::{RequestContext, Ticket};
 use crate::cluster::Command;
-use crate::partition::{Partition, Until};
+use crate::partition::{Acks, Partition};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
@@ -23,23 +24,23 @@ pub const TOPIC: &str = "__consumer_offsets";
 /// `offsets.topic.num.partitions`. Groups are hashed onto it, so it must never change.
 pub const PARTITIONS: i32 = 8;
 /// The topic's `segment.bytes`.
-const SEGMENT: &str = "4194304";
+const SEGMENT_BYTES: &str = "4194304";
 /// The topic's `max.message.bytes`: unlimited, so that any group's records fit.
-const LARGEST: &str = "2147483647";
+const MAX_MESSAGE_BYTES: &str = "2147483647";
 /// `offset.metadata.max.bytes`.
-const LONGEST_METADATA: usize = 4096;
+const MAX_METADATA_BYTES: usize = 4096;
 /// Memory limit for the offsets of all groups. At the limit, existing offsets can still be updated.
-const MOST_BYTES: usize = 64 << 20;
+const MAX_BYTES: usize = 64 << 20;
 /// Estimated memory per group or offset, excluding its strings.
 const OVERHEAD: usize = 128;
 /// Bytes per read.
-const PIECE: usize = 1 << 20;
+const LOAD_CHUNK_BYTES: usize = 1 << 20;
 /// Keys and values use the non-flexible encoding.
 const FORMAT: Version = Version::new(0, 1);
 
 quorate_kafka::message! {
     /// Kafka's `OffsetCommitKey`.
-    struct Key {
+    struct OffsetCommitKey {
         /// The key version. 0 and 1 mark an offset commit.
         format: i16 = 1,
         /// The group id.
@@ -51,7 +52,7 @@ quorate_kafka::message! {
     }
 
     /// A committed offset: Kafka's `OffsetCommitValue`.
-    struct Committed {
+    struct CommittedOffset {
         /// The schema version.
         format: i16 = 3,
         /// The next offset to consume.
@@ -66,34 +67,40 @@ quorate_kafka::message! {
 }
 
 /// A group's committed offsets, by topic and partition.
-pub type Offsets = BTreeMap<(String, i32), Committed>;
+pub type Offsets = BTreeMap<(String, i32), CommittedOffset>;
 
 /// A set of topic names and partition indexes.
-pub type Places = BTreeSet<(String, i32)>;
+pub type PartitionSet = BTreeSet<(String, i32)>;
 
 /// An encoded key and value. A value of `None` is a tombstone.
 pub type Encoded = (Vec<u8>, Option<Vec<u8>>);
 
 /// An OffsetCommit that waits for its records to be replicated.
-pub struct Waiting {
-    call: Call,
+pub struct DelayedCommit {
+    call: RequestContext,
     group: String,
     offsets: Offsets,
-    answer: OffsetCommitAnswer,
+    answer: OffsetCommitResponse,
 }
 
 impl Serve for OffsetCommitRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<OffsetCommitAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<OffsetCommitResponse> {
         let allowed = broker.may_commit(&self, now);
         let mut offsets = Offsets::new();
         let topics = self.topics.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|partition| {
                 let index = partition.index;
-                let place = (topic.name.clone(), index);
-                let committed =
-                    allowed.and_then(|()| broker.judge(&self.group, &place, partition, now));
+                let topic_partition = (topic.name.clone(), index);
+                let committed = allowed.and_then(|()| {
+                    broker.validate_commit(&self.group, &topic_partition, partition, now)
+                });
                 let error = committed.as_ref().err().copied().unwrap_or_default();
-                offsets.extend(committed.map(|committed| (place, committed)));
+                offsets.extend(committed.map(|committed| (topic_partition, committed)));
                 CommittedPartition { index, error }
             });
             CommittedTopic {
@@ -101,18 +108,18 @@ impl Serve for OffsetCommitRequest {
                 name: topic.name.clone(),
             }
         });
-        let answer = OffsetCommitAnswer {
+        let response = OffsetCommitResponse {
             throttle_ms: 0,
             topics: topics.collect(),
         };
         if offsets.is_empty() {
-            return Some(answer);
+            return Some(response);
         }
-        let waiting = Waiting {
+        let waiting = DelayedCommit {
             call: call.clone(),
             group: self.group,
             offsets,
-            answer,
+            answer: response,
         };
         broker.commit(waiting, now);
         None
@@ -120,40 +127,46 @@ impl Serve for OffsetCommitRequest {
 }
 
 impl Serve for OffsetFetchRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, _: Millis) -> Option<OffsetFetchAnswer> {
-        let mut answer = OffsetFetchAnswer::default();
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        _: Millis,
+    ) -> Option<OffsetFetchResponse> {
+        let mut response = OffsetFetchResponse::default();
         if call.version < 8 {
-            let found = broker.found(self.group, self.topics);
-            (answer.topics, answer.error) = (found.topics, found.error);
+            let found = broker.fetch_offsets(self.group, self.topics);
+            (response.topics, response.error) = (found.topics, found.error);
         } else {
-            let groups = once(self.groups, |asked| asked.group.clone()).into_iter();
-            let groups = groups.map(|asked| broker.found(asked.group, asked.topics));
-            answer.groups = groups.collect();
+            let groups = dedup_by_key(self.groups, |requested| requested.group.clone()).into_iter();
+            let groups =
+                groups.map(|requested| broker.fetch_offsets(requested.group, requested.topics));
+            response.groups = groups.collect();
         }
-        Some(answer)
+        Some(response)
     }
 }
 
 impl Broker {
     /// The command that creates the offsets topic.
-    pub(super) fn offsets_creation(&mut self) -> Command {
-        self.creation(Wanted {
+    pub(super) fn create_offsets_topic_command(&mut self) -> Command {
+        self.create_topic_command(TopicSpec {
             partitions: Some(PARTITIONS),
             settings: settings(),
-            ..Wanted::of(TOPIC.into())
+            ..TopicSpec::named(TOPIC.into())
         })
     }
 
     /// Checks that this broker is a group's coordinator and has loaded it.
-    pub(super) fn serves(&self, group: &str) -> Result<(), ErrorCode> {
-        let id = self.id(TOPIC, home(group));
+    pub(super) fn check_coordinator(&self, group: &str) -> Result<(), ErrorCode> {
+        let id = self.partition_id(TOPIC, partition_for(group));
         let partition = id.ok().and_then(|id| self.partitions.get(&id));
         let partition = partition.ok_or(ErrorCode::NOT_COORDINATOR)?;
         let leads = partition.epoch();
         leads.map_err(|_| ErrorCode::NOT_COORDINATOR)?;
         let log = partition.log();
         log.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        match self.loaded.contains_key(&home(group)) || planted!(OffsetsBeforeLoaded) {
+        match self.loaded.contains_key(&partition_for(group)) || planted!(OffsetsBeforeLoaded) {
             true => Ok(()),
             false => Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         }
@@ -161,8 +174,8 @@ impl Broker {
 
     /// Loads an offsets partition once this broker leads it and the high watermark covers all earlier epochs. Unloads it when the
     /// leader epoch changes.
-    pub(super) fn keep_groups(&mut self, id: PartitionId, now: Millis) {
-        if self.id(TOPIC, id.index) != Ok(id) {
+    pub(super) fn update_coordinator(&mut self, id: PartitionId, now: Millis) {
+        if self.partition_id(TOPIC, id.index) != Ok(id) {
             return;
         }
         let partition = self.partitions.get(&id);
@@ -172,10 +185,11 @@ impl Broker {
             return;
         }
         if self.loaded.remove(&id.index).is_some() {
-            self.offsets.retain(|group, _| home(group) != id.index);
-            self.end_groups(|group| home(group) == id.index);
+            self.offsets
+                .retain(|group, _| partition_for(group) != id.index);
+            self.unload_groups(|group| partition_for(group) == id.index);
         }
-        if partition_is_settled(self.partitions.get(&id))
+        if is_loadable(self.partitions.get(&id))
             && let Some(served) = served
         {
             self.load_offsets(id, now);
@@ -186,31 +200,31 @@ impl Broker {
     /// Replays an offsets partition.
     fn load_offsets(&mut self, id: PartitionId, now: Millis) {
         let log = self.partitions.get(&id).and_then(|one| one.log().ok());
-        let mut next = log.map_or(0, crate::log::Log::start);
+        let mut next = log.map_or(0, crate::log::Log::start_offset);
         // A read error takes the partition offline, and its groups with it.
         while let Some(partition) = self.partitions.get_mut(&id)
-            && let Ok(bytes) = partition.read(next, PIECE, true)
+            && let Ok(bytes) = partition.read(next, LOAD_CHUNK_BYTES, true)
             && let Some(end) = self.load(&bytes, now)
         {
             next = end;
         }
         // Topics may have been deleted while these groups had no coordinator.
-        let topics = &self.seat.state.topics;
+        let topics = &self.lifecycle.metadata.topics;
         self.offsets.retain(|group, known| {
-            if home(group) == id.index {
+            if partition_for(group) == id.index {
                 known.retain(|(topic, _), _| topics.contains_key(topic));
             }
             !known.is_empty()
         });
-        self.weigh_offsets();
+        self.recount_offset_bytes();
     }
 
     /// Recomputes the memory estimate, which deletions do not reduce.
-    pub(super) fn weigh_offsets(&mut self) {
+    pub(super) fn recount_offset_bytes(&mut self) {
         let groups = self.offsets.iter().map(|(group, known)| {
             let each = known
                 .iter()
-                .map(|((topic, _), one)| weight(topic, &one.metadata));
+                .map(|((topic, _), one)| offset_size(topic, &one.metadata));
             OVERHEAD + group.len() + each.sum::<usize>()
         });
         self.offset_bytes = groups.sum();
@@ -219,7 +233,7 @@ impl Broker {
     /// Replays batches. Returns the offset after the last one, if there is any.
     fn load(&mut self, mut bytes: &[u8], now: Millis) -> Option<Offset> {
         let mut end = None;
-        while let Ok(batch) = Batch::first(bytes) {
+        while let Ok(batch) = Batch::parse(bytes) {
             for record in batch.records().map_while(Result::ok) {
                 // Records with unknown keys are skipped.
                 let _ = match record.key.and_then(|key| decode(key).ok()) {
@@ -227,25 +241,25 @@ impl Broker {
                     _ => self.load_record(&record),
                 };
             }
-            end = Some(batch.head.last_offset() + 1);
+            end = Some(batch.header.last_offset() + 1);
             bytes = &bytes[batch.bytes.len()..];
         }
         end
     }
 
-    fn load_record(&mut self, record: &Record<'_>) -> Result<(), Malformed> {
-        let key: Key = decode(record.key.unwrap_or_default())?;
-        let place = (key.topic, key.partition);
+    fn load_record(&mut self, record: &Record<'_>) -> Result<(), DecodeError> {
+        let key: OffsetCommitKey = decode(record.key.unwrap_or_default())?;
+        let topic_partition = (key.topic, key.partition);
         let offsets = self.offsets.entry(key.group).or_default();
         match record.value {
-            Some(value) => drop(offsets.insert(place, decode(value)?)),
-            None => drop(offsets.remove(&place)),
+            Some(value) => drop(offsets.insert(topic_partition, decode(value)?)),
+            None => drop(offsets.remove(&topic_partition)),
         }
         Ok(())
     }
 
     fn may_commit(&mut self, request: &OffsetCommitRequest, now: Millis) -> Result<(), ErrorCode> {
-        self.serves(&request.group)?;
+        self.check_coordinator(&request.group)?;
         let OffsetCommitRequest {
             generation,
             member,
@@ -259,45 +273,49 @@ impl Broker {
         }
     }
 
-    fn judge(
+    fn validate_commit(
         &mut self,
         group: &str,
-        place: &(String, i32),
+        topic_partition: &(String, i32),
         partition: CommitPartition,
         now: Millis,
-    ) -> Result<Committed, ErrorCode> {
-        self.id(&place.0, place.1)?;
+    ) -> Result<CommittedOffset, ErrorCode> {
+        self.partition_id(&topic_partition.0, topic_partition.1)?;
         let metadata = partition.metadata.unwrap_or_default();
-        if metadata.len() > LONGEST_METADATA {
+        if metadata.len() > MAX_METADATA_BYTES {
             return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
         }
-        let more = match self.offsets.get(group).map(|known| known.get(place)) {
+        let more = match self
+            .offsets
+            .get(group)
+            .map(|known| known.get(topic_partition))
+        {
             Some(Some(known)) => metadata.len().saturating_sub(known.metadata.len()),
-            Some(None) => weight(&place.0, &metadata),
-            None => weight(&place.0, &metadata) + OVERHEAD + group.len(),
+            Some(None) => offset_size(&topic_partition.0, &metadata),
+            None => offset_size(&topic_partition.0, &metadata) + OVERHEAD + group.len(),
         };
-        if more > 0 && self.offset_bytes + more > MOST_BYTES {
+        if more > 0 && self.offset_bytes + more > MAX_BYTES {
             return Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
         }
         self.offset_bytes += more;
-        Ok(Committed {
+        Ok(CommittedOffset {
             offset: partition.offset,
             leader_epoch: partition.leader_epoch,
             metadata,
             time: now,
-            ..Committed::default()
+            ..CommittedOffset::default()
         })
     }
 
     /// Appends offsets. They become visible once they are replicated.
-    fn commit(&mut self, waiting: Waiting, now: Millis) {
-        let (ticket, index) = (waiting.call.ticket, home(&waiting.group));
+    fn commit(&mut self, waiting: DelayedCommit, now: Millis) {
+        let (ticket, index) = (waiting.call.ticket, partition_for(&waiting.group));
         let records: Vec<_> = records(&waiting.group, &waiting.offsets).collect();
-        self.commits.insert(ticket, waiting);
+        self.delayed_commits.insert(ticket, waiting);
         let appended = self.append_offsets(index, &records, now);
         let waits = appended.and_then(|(_, end)| {
             let (_, partition) = self.partition(TOPIC, index)?;
-            partition.wait(end, Until::Everywhere, ticket, (0, 0));
+            partition.delay_until_acked(end, Acks::All, ticket, (0, 0));
             Ok(())
         });
         if let Err(error) = waits {
@@ -317,16 +335,16 @@ impl Broker {
             key: Some(key),
             value: value.as_deref(),
         });
-        let batch = batch_of(&records.collect::<Vec<_>>(), Stamp::NONE);
+        let batch = build_batch(&records.collect::<Vec<_>>(), ProducerStamp::NONE);
         let (id, partition) = self.partition(TOPIC, index)?;
-        let appended = partition.append(&batch, Until::Everywhere, now);
-        self.appended(id);
+        let appended = partition.append(&batch, Acks::All, now);
+        self.on_append(id);
         appended
     }
 
     /// Completes an OffsetCommit whose records have been replicated or have failed.
     pub(super) fn acknowledge_commit(&mut self, ticket: Ticket, error: ErrorCode) {
-        let Some(mut waiting) = self.commits.remove(&ticket) else {
+        let Some(mut waiting) = self.delayed_commits.remove(&ticket) else {
             return;
         };
         if error == ErrorCode::NONE {
@@ -346,12 +364,16 @@ impl Broker {
             };
             partitions.for_each(|partition| partition.error = error);
         }
-        self.answer::<OffsetCommitRequest>(&waiting.call, &waiting.answer);
+        self.respond::<OffsetCommitRequest>(&waiting.call, &waiting.answer);
     }
 
-    fn found(&mut self, group: String, topics: Option<Vec<OffsetTopic>>) -> FoundGroup {
-        if let Err(error) = self.serves(&group) {
-            return FoundGroup {
+    fn fetch_offsets(
+        &mut self,
+        group: String,
+        topics: Option<Vec<TopicPartitions>>,
+    ) -> OffsetFetchGroupResult {
+        if let Err(error) = self.check_coordinator(&group) {
+            return OffsetFetchGroupResult {
                 group,
                 topics: Vec::new(),
                 error,
@@ -367,11 +389,11 @@ impl Broker {
                 let partitions = topic.partitions.iter().filter_map(|index| {
                     let known = offsets.get_key_value(&(topic.name.clone(), *index));
                     // Drop duplicates, because the metadata may be large.
-                    if known.is_some_and(|(place, _)| !seen.insert(place)) {
+                    if known.is_some_and(|(topic_partition, _)| !seen.insert(topic_partition)) {
                         return None;
                     }
                     let known = known.map(|(_, known)| known);
-                    Some(FoundPartition {
+                    Some(OffsetFetchPartitionResult {
                         index: *index,
                         offset: known.map_or(-1, |known| known.offset),
                         leader_epoch: known.map_or(-1, |known| known.leader_epoch),
@@ -381,12 +403,12 @@ impl Broker {
                         error: ErrorCode::NONE,
                     })
                 });
-                FoundTopic {
+                OffsetFetchTopicResult {
                     partitions: partitions.collect(),
                     name: topic.name.clone(),
                 }
             });
-        FoundGroup {
+        OffsetFetchGroupResult {
             topics: topics.collect(),
             group,
             error: ErrorCode::NONE,
@@ -395,13 +417,13 @@ impl Broker {
 }
 
 /// The configs of the offsets topic.
-pub fn settings() -> Vec<NewSetting> {
+pub fn settings() -> Vec<ConfigEntry> {
     let settings = [
         ("cleanup.policy", "compact"),
-        ("segment.bytes", SEGMENT),
-        ("max.message.bytes", LARGEST),
+        ("segment.bytes", SEGMENT_BYTES),
+        ("max.message.bytes", MAX_MESSAGE_BYTES),
     ];
-    let settings = settings.map(|(name, value)| NewSetting {
+    let settings = settings.map(|(name, value)| ConfigEntry {
         name: name.into(),
         value: Some(value.into()),
     });
@@ -409,44 +431,46 @@ pub fn settings() -> Vec<NewSetting> {
 }
 
 /// The estimated memory use of one offset.
-fn weight(topic: &str, metadata: &str) -> usize {
+fn offset_size(topic: &str, metadata: &str) -> usize {
     OVERHEAD + topic.len() + metadata.len()
 }
 
-fn partition_is_settled(partition: Option<&Partition>) -> bool {
-    partition.is_some_and(Partition::is_settled)
+fn is_loadable(partition: Option<&Partition>) -> bool {
+    partition.is_some_and(Partition::has_committed_previous_epochs)
 }
 
 /// Encodes a group's offsets as records.
 fn records<'o>(group: &'o str, offsets: &'o Offsets) -> impl Iterator<Item = Encoded> + 'o {
     let records = offsets.iter();
-    records.map(move |(place, committed)| (key(group, place), Some(encode(committed))))
+    records.map(move |(topic_partition, committed)| {
+        (key(group, topic_partition), Some(encode(committed)))
+    })
 }
 
 /// The tombstones for a group's offsets in these partitions.
-pub fn deletions(group: &str, places: &Places) -> Vec<Encoded> {
+pub fn tombstones(group: &str, places: &PartitionSet) -> Vec<Encoded> {
     places
         .iter()
-        .map(|place| (key(group, place), None))
+        .map(|topic_partition| (key(group, topic_partition), None))
         .collect()
 }
 
 fn key(group: &str, (topic, partition): &(String, i32)) -> Vec<u8> {
-    encode(&Key {
+    encode(&OffsetCommitKey {
         group: group.to_owned(),
         topic: topic.clone(),
         partition: *partition,
-        ..Key::default()
+        ..OffsetCommitKey::default()
     })
 }
 
 /// All partitions with a committed offset.
-fn all(offsets: &Offsets) -> Vec<OffsetTopic> {
-    let mut topics: Vec<OffsetTopic> = Vec::new();
+fn all(offsets: &Offsets) -> Vec<TopicPartitions> {
+    let mut topics: Vec<TopicPartitions> = Vec::new();
     for (name, partition) in offsets.keys() {
         match topics.last_mut().filter(|last| last.name == *name) {
             Some(last) => last.partitions.push(*partition),
-            None => topics.push(OffsetTopic {
+            None => topics.push(TopicPartitions {
                 name: name.clone(),
                 partitions: vec![*partition],
             }),
@@ -456,7 +480,7 @@ fn all(offsets: &Offsets) -> Vec<OffsetTopic> {
 }
 
 /// The offsets partition of a group, using Kafka's hash.
-pub fn home(group: &str) -> i32 {
+pub fn partition_for(group: &str) -> i32 {
     let units = group.encode_utf16();
     let hash = units.fold(0i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(unit.into())
@@ -472,7 +496,7 @@ pub fn encode(value: &impl Value) -> Vec<u8> {
 }
 
 /// Decodes the key or value of a record.
-pub fn decode<T: Value>(bytes: &[u8]) -> Result<T, Malformed> {
+pub fn decode<T: Value>(bytes: &[u8]) -> Result<T, DecodeError> {
     let mut reader = Reader::new(Bytes::copy_from_slice(bytes), bytes.len());
     T::read(&mut reader, FORMAT)
 }

@@ -3,25 +3,25 @@
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::serve::Serve;
-use super::topics::{refusal, too_late};
+use super::dispatch::Serve;
+use super::topics::{rejected, timed_out};
 use super::{Broker, offsets};
 use crate::Millis;
-use crate::clients::Call;
-use crate::cluster::{Command, Elect, Grow, Outcome};
+use crate::clients::RequestContext;
+use crate::cluster::{AddPartitions, Command, Elect, Outcome};
 
 impl Serve for CreatePartitionsRequest {
     fn serve(
         self,
         broker: &mut Broker,
-        call: &Call,
+        call: &RequestContext,
         now: Millis,
-    ) -> Option<CreatePartitionsAnswer> {
+    ) -> Option<CreatePartitionsResponse> {
         let (mut growth, mut refused) = (Vec::new(), Vec::new());
         for topic in &self.topics {
-            let judged = broker.growth(topic, self.only_validates);
-            refused.push(judged.as_ref().err().cloned());
-            growth.extend(judged.map(Command::Grow));
+            let validated = broker.validate_add_partitions(topic, self.validate_only);
+            refused.push(validated.as_ref().err().cloned());
+            growth.extend(validated.map(Command::AddPartitions));
         }
         let call = call.clone();
         let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
@@ -29,35 +29,40 @@ impl Serve for CreatePartitionsRequest {
             let topics = self.topics.into_iter().zip(refused);
             let topics = topics.map(|(topic, refused)| {
                 let outcome = match refused {
-                    Some((error, why)) => refusal(error, Some(why)),
-                    None => outcomes.next().unwrap_or_else(too_late),
+                    Some((error, why)) => rejected(error, Some(why)),
+                    None => outcomes.next().unwrap_or_else(timed_out),
                 };
-                GrownTopic {
+                CreatePartitionsTopicResult {
                     name: topic.name,
                     error: outcome.error,
                     message: outcome.message,
                 }
             });
-            let answer = CreatePartitionsAnswer {
+            let response = CreatePartitionsResponse {
                 throttle_ms: 0,
                 topics: topics.collect(),
             };
-            broker.answer::<Self>(&call, &answer);
+            broker.respond::<Self>(&call, &response);
         };
-        broker.ask(growth, now, Box::new(then));
+        broker.call_controller(growth, now, Box::new(then));
         None
     }
 }
 
 impl Serve for ElectLeadersRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<ElectLeadersAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<ElectLeadersResponse> {
         let election = match self.kind {
-            Self::PREFERRED => Command::Elect,
+            Self::PREFERRED => Command::ElectPreferred,
             Self::UNCLEAN => Command::ElectUnclean,
             _ => {
-                return Some(ElectLeadersAnswer {
+                return Some(ElectLeadersResponse {
                     error: ErrorCode::INVALID_REQUEST,
-                    ..ElectLeadersAnswer::default()
+                    ..ElectLeadersResponse::default()
                 });
             }
         };
@@ -66,7 +71,7 @@ impl Serve for ElectLeadersRequest {
         let (mut elections, mut known) = (Vec::new(), Vec::new());
         for topic in &topics {
             for index in &topic.partitions {
-                let id = broker.id(&topic.name, *index);
+                let id = broker.partition_id(&topic.name, *index);
                 known.push(id.is_ok());
                 elections.extend(id.map(|id| {
                     election(Elect {
@@ -82,8 +87,8 @@ impl Serve for ElectLeadersRequest {
             let topics = topics.into_iter().map(|topic| {
                 let partitions = topic.partitions.into_iter().map(|index| {
                     let outcome = match known.next() {
-                        Some(true) => outcomes.next().unwrap_or_else(too_late),
-                        _ => refusal(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
+                        Some(true) => outcomes.next().unwrap_or_else(timed_out),
+                        _ => rejected(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None),
                     };
                     ElectedPartition {
                         index,
@@ -102,24 +107,24 @@ impl Serve for ElectLeadersRequest {
             });
             let mut topics: Vec<_> = topics.collect();
             topics.retain(|topic| !is_everywhere || !topic.partitions.is_empty());
-            let answer = ElectLeadersAnswer {
+            let response = ElectLeadersResponse {
                 topics,
-                ..ElectLeadersAnswer::default()
+                ..ElectLeadersResponse::default()
             };
-            broker.answer::<Self>(&call, &answer);
+            broker.respond::<Self>(&call, &response);
         };
-        broker.ask(elections, now, Box::new(then));
+        broker.call_controller(elections, now, Box::new(then));
         None
     }
 }
 
 impl Broker {
-    fn growth(
+    fn validate_add_partitions(
         &self,
-        wanted: &GrowingTopic,
-        only_validates: bool,
-    ) -> Result<Grow, (ErrorCode, String)> {
-        let topic = self.seat.state.topics.get(&wanted.name);
+        wanted: &CreatePartitionsTopic,
+        validate_only: bool,
+    ) -> Result<AddPartitions, (ErrorCode, String)> {
+        let topic = self.lifecycle.metadata.topics.get(&wanted.name);
         let Some(topic) = topic else {
             let why = "the topic does not exist".into();
             return Err((ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, why));
@@ -137,17 +142,18 @@ impl Broker {
             let why = format!("the topic has {has} partitions; the new count must be higher");
             return Err((ErrorCode::INVALID_PARTITIONS, why));
         }
-        Ok(Grow {
+        Ok(AddPartitions {
             topic: topic.id,
             partitions: wanted.partitions,
-            most_on_broker: i32::try_from(self.settings.max_partitions).unwrap_or(i32::MAX),
-            only_validates,
+            max_partitions_per_broker: i32::try_from(self.settings.max_partitions)
+                .unwrap_or(i32::MAX),
+            validate_only,
         })
     }
 
-    fn all_partitions(&self) -> Vec<OffsetTopic> {
-        let topics = self.seat.state.topics.iter();
-        let topics = topics.map(|(name, topic)| OffsetTopic {
+    fn all_partitions(&self) -> Vec<TopicPartitions> {
+        let topics = self.lifecycle.metadata.topics.iter();
+        let topics = topics.map(|(name, topic)| TopicPartitions {
             name: name.clone(),
             partitions: (0..topic.partitions.len() as i32).collect(),
         });

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::{
-    ProduceAnswer, ProducePartition, ProduceRequest, ProducedPartition, ProducedTopic, RecordError,
+    ProducePartition, ProduceRequest, ProduceResponse, ProducedPartition, ProducedTopic,
+    RecordError,
 };
 
-use super::serve::Serve;
+use super::dispatch::Serve;
 use super::{Broker, offsets};
-use crate::clients::{Call, Frame, Ticket};
-use crate::partition::{Place, Until};
+use crate::clients::{Frame, RequestContext, Ticket};
+use crate::partition::{Acks, ResponseSlot};
 use crate::{Millis, Offset};
 
 /// The errors that count against the service, not the client.
-const OWN_FAULTS: [ErrorCode; 3] = [
+const SERVER_ERRORS: [ErrorCode; 3] = [
     ErrorCode::KAFKA_STORAGE_ERROR,
     ErrorCode::NOT_ENOUGH_REPLICAS,
     ErrorCode::REQUEST_TIMED_OUT,
@@ -22,55 +23,60 @@ const OWN_FAULTS: [ErrorCode; 3] = [
 
 /// The outcome of a produce request, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Produced {
+pub struct ProduceOutcome {
     /// When the request arrived.
-    pub came: Millis,
+    pub received_at: Millis,
     /// Whether it succeeded or failed only through the client's fault.
     pub is_served: bool,
 }
 
 /// A produce request that waits in the purgatory for its acks.
-pub struct Waiting {
-    call: Call,
-    came: Millis,
-    answer: ProduceAnswer,
+pub struct DelayedProduce {
+    call: RequestContext,
+    received_at: Millis,
+    response: ProduceResponse,
     /// The partitions that are not acknowledged yet.
-    open: BTreeSet<Place>,
+    pending: BTreeSet<ResponseSlot>,
     due: Millis,
 }
 
 impl Serve for ProduceRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<ProduceAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<ProduceResponse> {
         let is_known = (-1..=1).contains(&self.acks);
-        let until = match self.acks {
-            -1 => Until::Everywhere,
-            _ => Until::OnDisk,
+        let acks = match self.acks {
+            -1 => Acks::All,
+            _ => Acks::Leader,
         };
-        let mut answer = ProduceAnswer::default();
+        let mut response = ProduceResponse::default();
         let mut open = BTreeSet::new();
         for (at, topic) in self.topics.into_iter().enumerate() {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
-            for (place, partition) in topic.partitions.iter().enumerate() {
-                let place = (at, place);
+            for (slot, partition) in topic.partitions.iter().enumerate() {
+                let slot = (at, slot);
                 let appended = match is_known {
-                    true => broker.append(&topic.name, partition, until, now),
+                    true => broker.append(&topic.name, partition, acks, now),
                     false => Err(ErrorCode::INVALID_REQUIRED_ACKS),
                 };
                 if let Ok((_, end)) = appended
                     && self.acks != 0
                     && let Ok((_, written)) = broker.partition(&topic.name, partition.index)
-                    && written.wait(end, until, call.ticket, place)
+                    && written.delay_until_acked(end, acks, call.ticket, slot)
                 {
-                    open.insert(place);
+                    open.insert(slot);
                 }
-                let blamed = match appended {
-                    Err(ErrorCode::INVALID_RECORD) => broker.blamed(&topic.name, partition),
+                let invalid = match appended {
+                    Err(ErrorCode::INVALID_RECORD) => broker.record_errors(&topic.name, partition),
                     _ => Vec::new(),
                 };
                 partitions.push(ProducedPartition {
                     index: partition.index,
                     error: appended.err().unwrap_or_default(),
-                    record_errors: blamed,
+                    record_errors: invalid,
                     base_offset: appended.map_or(-1, |(first, _)| first),
                     append_time: appended
                         .ok()
@@ -80,29 +86,29 @@ impl Serve for ProduceRequest {
                     ..ProducedPartition::default()
                 });
             }
-            answer.topics.push(ProducedTopic {
+            response.topics.push(ProducedTopic {
                 name: topic.name,
                 partitions,
             });
         }
         if self.acks == 0 {
-            broker.finish_acks0(call.ticket, &answer, now);
+            broker.finish_acks0(call.ticket, &response, now);
             return None;
         }
         if open.is_empty() {
-            broker.tell_produced(now, &answer);
-            return Some(answer);
+            broker.record_produce_outcome(now, &response);
+            return Some(response);
         }
         let due = now + Millis::from(self.timeout_ms.max(0));
         broker.deadlines.insert((due, call.ticket));
-        let waiting = Waiting {
+        let waiting = DelayedProduce {
             call: call.clone(),
-            came: now,
-            answer,
-            open,
+            received_at: now,
+            response,
+            pending: open,
             due,
         };
-        broker.produces.insert(call.ticket, waiting);
+        broker.delayed_produces.insert(call.ticket, waiting);
         None
     }
 }
@@ -114,25 +120,25 @@ impl Broker {
     }
 
     /// Completes a request that has no response. The client will not retry, so a stale leader counts as a failure of the service.
-    fn finish_acks0(&mut self, ticket: Ticket, answer: &ProduceAnswer, now: Millis) {
-        let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
+    fn finish_acks0(&mut self, ticket: Ticket, response: &ProduceResponse, now: Millis) {
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let mut errors = partitions.map(|partition| partition.error);
-        let is_served = !errors
-            .clone()
-            .any(|error| OWN_FAULTS.contains(&error) || error == ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        self.produced.push(Produced {
-            came: now,
+        let is_served = !errors.clone().any(|error| {
+            SERVER_ERRORS.contains(&error) || error == ErrorCode::NOT_LEADER_OR_FOLLOWER
+        });
+        self.produce_outcomes.push(ProduceOutcome {
+            received_at: now,
             is_served,
         });
         self.acks0_error = errors.find(|error| *error != ErrorCode::NONE);
-        self.clients.answer(ticket, Frame::new());
+        self.clients.respond(ticket, Frame::new());
     }
 
     fn append(
         &mut self,
         topic: &str,
         batch: &ProducePartition,
-        until: Until,
+        acks: Acks,
         now: Millis,
     ) -> Result<(Offset, Offset), ErrorCode> {
         if topic == offsets::TOPIC {
@@ -142,22 +148,22 @@ impl Broker {
         let (id, partition) = self.partition(topic, batch.index)?;
         let records = batch.records.as_deref().unwrap_or_default();
         partition.check_limits(records, clocks)?;
-        let appended = partition.append(records, until, now);
+        let appended = partition.append(records, acks, now);
         let is_unflushed = partition.is_unflushed();
-        self.appended(id);
+        self.on_append(id);
         // Acknowledge now: the next flush round may be delayed by other topics.
         if is_unflushed {
-            self.look_after(id, now);
+            self.complete_delayed(id, now);
         }
         appended
     }
 
     /// The records that caused a batch to be rejected. The client may resend the others.
-    fn blamed(&mut self, topic: &str, batch: &ProducePartition) -> Vec<RecordError> {
+    fn record_errors(&mut self, topic: &str, batch: &ProducePartition) -> Vec<RecordError> {
         let partition = self.partition(topic, batch.index).ok();
         let records = batch.records.as_deref().unwrap_or_default();
-        let blamed = partition.map(|(_, partition)| partition.blamed(records));
-        let errors = blamed.into_iter().flatten().map(|index| RecordError {
+        let invalid = partition.map(|(_, partition)| partition.invalid_records(records));
+        let errors = invalid.into_iter().flatten().map(|index| RecordError {
             index,
             message: Some("a compacted topic requires a key on every record".into()),
         });
@@ -171,52 +177,60 @@ impl Broker {
     fn log_start(&mut self, topic: &str, index: i32) -> Offset {
         let partition = self.partition(topic, index).ok();
         let log = partition.and_then(|(_, partition)| partition.log().ok());
-        log.map_or(-1, crate::log::Log::start)
+        log.map_or(-1, crate::log::Log::start_offset)
     }
 
     /// Handles the acknowledgement or failure of one partition.
-    pub(super) fn acknowledge_produce(&mut self, ticket: Ticket, place: Place, error: ErrorCode) {
-        let Some(waiting) = self.produces.get_mut(&ticket) else {
+    pub(super) fn acknowledge_produce(
+        &mut self,
+        ticket: Ticket,
+        slot: ResponseSlot,
+        error: ErrorCode,
+    ) {
+        let Some(waiting) = self.delayed_produces.get_mut(&ticket) else {
             return;
         };
-        waiting.open.remove(&place);
+        waiting.pending.remove(&slot);
         if error != ErrorCode::NONE {
-            waiting.refuse(place, error);
+            waiting.fail(slot, error);
         }
-        if waiting.open.is_empty() {
-            self.answer_produce(ticket);
+        if waiting.pending.is_empty() {
+            self.complete_produce(ticket);
         }
     }
 
     /// Expires a delayed produce: the unacknowledged partitions time out.
-    pub(super) fn give_up_produce(&mut self, ticket: Ticket) {
-        if let Some(waiting) = self.produces.get_mut(&ticket) {
-            for place in std::mem::take(&mut waiting.open) {
-                waiting.refuse(place, ErrorCode::REQUEST_TIMED_OUT);
+    pub(super) fn expire_produce(&mut self, ticket: Ticket) {
+        if let Some(waiting) = self.delayed_produces.get_mut(&ticket) {
+            for slot in std::mem::take(&mut waiting.pending) {
+                waiting.fail(slot, ErrorCode::REQUEST_TIMED_OUT);
             }
-            self.answer_produce(ticket);
+            self.complete_produce(ticket);
         }
     }
 
-    fn answer_produce(&mut self, ticket: Ticket) {
-        if let Some(waiting) = self.produces.remove(&ticket) {
+    fn complete_produce(&mut self, ticket: Ticket) {
+        if let Some(waiting) = self.delayed_produces.remove(&ticket) {
             self.deadlines.remove(&(waiting.due, ticket));
-            self.tell_produced(waiting.came, &waiting.answer);
-            self.answer::<ProduceRequest>(&waiting.call, &waiting.answer);
+            self.record_produce_outcome(waiting.received_at, &waiting.response);
+            self.respond::<ProduceRequest>(&waiting.call, &waiting.response);
         }
     }
 
-    fn tell_produced(&mut self, came: Millis, answer: &ProduceAnswer) {
-        let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
+    fn record_produce_outcome(&mut self, received_at: Millis, response: &ProduceResponse) {
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         let mut errors = partitions.map(|partition| partition.error);
-        let is_served = !errors.any(|error| OWN_FAULTS.contains(&error));
-        self.produced.push(Produced { came, is_served });
+        let is_served = !errors.any(|error| SERVER_ERRORS.contains(&error));
+        self.produce_outcomes.push(ProduceOutcome {
+            received_at,
+            is_served,
+        });
     }
 }
 
-impl Waiting {
-    fn refuse(&mut self, (topic, partition): Place, error: ErrorCode) {
-        let partition = &mut self.answer.topics[topic].partitions[partition];
+impl DelayedProduce {
+    fn fail(&mut self, (topic, partition): ResponseSlot, error: ErrorCode) {
+        let partition = &mut self.response.topics[topic].partitions[partition];
         partition.error = error;
         partition.base_offset = -1;
     }

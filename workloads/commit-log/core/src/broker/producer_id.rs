@@ -1,50 +1,55 @@
 //! InitProducerId: allocates unique ids to idempotent producers. A broker gets them in blocks, and unused ids are never reused.
 
 use quorate_kafka::ErrorCode;
-use quorate_kafka::apis::{InitProducerIdAnswer, InitProducerIdRequest};
+use quorate_kafka::apis::{InitProducerIdRequest, InitProducerIdResponse};
 
 use super::Broker;
-use super::serve::Serve;
+use super::dispatch::Serve;
 use crate::Millis;
-use crate::clients::Call;
-use crate::cluster::{Command, Outcome, PRODUCER_IDS, TakeProducerIds};
+use crate::clients::RequestContext;
+use crate::cluster::{AllocateProducerIds, Command, Outcome, PRODUCER_ID_BLOCK_SIZE};
 
 impl Serve for InitProducerIdRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<InitProducerIdAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<InitProducerIdResponse> {
         if self.transaction.is_some() {
-            return Some(refusal(ErrorCode::INVALID_REQUEST));
+            return Some(failure(ErrorCode::INVALID_REQUEST));
         }
         if let Some(producer) = broker.producer_ids.next() {
-            return Some(given(producer));
+            return Some(success(producer));
         }
         let call = call.clone();
         let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
             let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
             if let Some(outcome) = outcome.filter(|outcome| outcome.error == ErrorCode::NONE) {
                 // A concurrent request may have fetched a block too. The rest of that one is discarded.
-                broker.producer_ids = outcome.number..outcome.number + PRODUCER_IDS;
+                broker.producer_ids = outcome.number..outcome.number + PRODUCER_ID_BLOCK_SIZE;
             }
             let next = broker.producer_ids.next();
-            let answer = next.map_or(refusal(ErrorCode::COORDINATOR_NOT_AVAILABLE), given);
-            broker.answer::<Self>(&call, &answer);
+            let response = next.map_or(failure(ErrorCode::COORDINATOR_NOT_AVAILABLE), success);
+            broker.respond::<Self>(&call, &response);
         };
-        let take = Command::TakeProducerIds(TakeProducerIds {});
-        broker.ask(vec![take], now, Box::new(then));
+        let take = Command::AllocateProducerIds(AllocateProducerIds {});
+        broker.call_controller(vec![take], now, Box::new(then));
         None
     }
 }
 
-fn given(producer: i64) -> InitProducerIdAnswer {
-    InitProducerIdAnswer {
+fn success(producer: i64) -> InitProducerIdResponse {
+    InitProducerIdResponse {
         producer,
         epoch: 0,
-        ..InitProducerIdAnswer::default()
+        ..InitProducerIdResponse::default()
     }
 }
 
-fn refusal(error: ErrorCode) -> InitProducerIdAnswer {
-    InitProducerIdAnswer {
+fn failure(error: ErrorCode) -> InitProducerIdResponse {
+    InitProducerIdResponse {
         error,
-        ..InitProducerIdAnswer::default()
+        ..InitProducerIdResponse::default()
     }
 }

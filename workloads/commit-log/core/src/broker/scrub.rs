@@ -14,9 +14,9 @@ const BYTES_PER_SECOND: u64 = 8 << 20;
 
 /// The progress of the scrubber.
 #[derive(Debug, Default)]
-pub struct Scrubbing {
+pub struct ScrubProgress {
     /// The current partition and the next offset to verify.
-    under_way: Option<(PartitionId, Offset)>,
+    current: Option<(PartitionId, Offset)>,
     /// The partition that was started last.
     last: Option<PartitionId>,
     /// The earliest time of the next step.
@@ -30,8 +30,8 @@ impl Broker {
             return None;
         }
         loop {
-            let under_way = self.scrubbing.under_way.take();
-            let (id, from) = under_way.or_else(|| Some((self.next_to_scrub(now)?, 0)))?;
+            let in_flight = self.scrubbing.current.take();
+            let (id, from) = in_flight.or_else(|| Some((self.next_to_scrub(now)?, 0)))?;
             self.scrubbing.last = Some(id);
             let partition = self.partitions.get_mut(&id);
             if let Some(scrub) = partition.and_then(|one| one.begin_scrub(from, now)) {
@@ -44,11 +44,11 @@ impl Broker {
     pub fn end_scrub(&mut self, id: PartitionId, scrub: &Scrub, now: Millis) -> Option<&LogError> {
         self.scrubbing.due = now + (scrub.bytes() * 1000 / BYTES_PER_SECOND) as Millis;
         let next = self.partitions.get_mut(&id)?.end_scrub(scrub, now);
-        self.scrubbing.under_way = next.map(|next| (id, next));
+        self.scrubbing.current = next.map(|next| (id, next));
         if next.is_none() {
             // Fail the delayed operations and report the replica to the controller.
-            self.look_after(id, now);
-            self.seat.hurry(now);
+            self.complete_delayed(id, now);
+            self.lifecycle.heartbeat_now(now);
         }
         self.partitions.get(&id)?.fault()
     }
@@ -56,16 +56,16 @@ impl Broker {
     /// The next partition that is due. Each process starts at a random one, or frequent restarts would starve the last ones.
     fn next_to_scrub(&self, now: Millis) -> Option<PartitionId> {
         let anywhere = PartitionId {
-            topic: u128::from(self.seat.session.unsigned_abs()) << 64,
+            topic: u128::from(self.lifecycle.session.unsigned_abs()) << 64,
             index: 0,
         };
         let last = self.scrubbing.last.unwrap_or(anywhere);
         let later = self.partitions.range((Excluded(last), Unbounded));
         let earlier = self.partitions.range((Unbounded, Included(last)));
-        let since = now - self.settings.scrub_every;
+        let since = now - self.settings.scrub_interval;
         let mut due = later
             .chain(earlier)
-            .filter(|(_, partition)| partition.is_to_be_scrubbed(since));
+            .filter(|(_, partition)| partition.needs_scrub(since));
         due.next().map(|(id, _)| *id)
     }
 }

@@ -1,13 +1,13 @@
 //! The broker test harness, and tests of the basic produce, fetch and topic paths.
 
 mod admin;
-mod adrift;
+mod browse;
 mod configs;
 mod fetch;
 mod groups;
-mod look;
+mod isolation;
+mod produce;
 mod scrub;
-mod taken;
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -15,28 +15,30 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_kafka::apis::*;
-use quorate_kafka::{Batch, NewRecord, Reader, Stamp, batch_of, call, read_answer};
+use quorate_kafka::{
+    Batch, NewRecord, ProducerStamp, Reader, build_batch, encode_request, read_response,
+};
 use quorate_store::{FileSystem, MemFs};
 
 use super::*;
-use crate::{Alone, Offset, TopicSettings};
+use crate::{Offset, StandaloneController, TopicSettings};
 
 /// A standalone broker with a fake clock, an in-memory disk and its unread responses.
-pub(super) struct Lab {
+pub(super) struct Harness {
     disk: MemFs,
     pub(super) broker: Broker,
-    alone: Alone,
+    controller: StandaloneController,
     now: Millis,
-    answers: BTreeMap<ClientId, VecDeque<Bytes>>,
+    responses: BTreeMap<ClientId, VecDeque<Bytes>>,
 }
 
-impl Lab {
+impl Harness {
     fn new() -> Self {
         Self::open(&MemFs::default(), 0)
     }
 
     /// Restarts the broker on the same disk.
-    fn again(&self) -> Self {
+    fn restart(&self) -> Self {
         Self::open(&self.disk, self.now)
     }
 
@@ -48,20 +50,20 @@ impl Lab {
             port: 9092,
             zone: String::new(),
             brokers: 1,
-            beat_every: 100,
-            lag: 1000,
+            heartbeat_interval: 100,
+            max_replica_lag: 1000,
             partitions: 2,
             auto_create_topics: true,
             max_request_bytes: 4 << 20,
             max_partitions: 50,
             max_fetch_bytes: 1 << 20,
-            first_rebalance_delay: 100,
-            scrub_every: 10_000,
+            initial_rebalance_delay: 100,
+            scrub_interval: 10_000,
             topic: TopicSettings {
                 segment_bytes: 4000,
                 ..TopicSettings::default()
             },
-            machine: 1,
+            boot_id: 1,
             seed: 1,
         }
     }
@@ -79,57 +81,59 @@ impl Lab {
         };
         let mut lab = Self {
             disk: disk.clone(),
-            alone: Alone::open(Arc::new(agreed.clone()), settings.broker).unwrap(),
+            controller: StandaloneController::open(Arc::new(agreed.clone()), settings.broker)
+                .unwrap(),
             broker: Broker::open(Arc::new(disk.clone()), settings, now).unwrap(),
             now,
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
         };
-        lab.wait(0);
-        assert!(lab.broker.is_member());
+        lab.advance(0);
+        assert!(lab.broker.is_registered());
         lab
     }
 
-    fn decide(&mut self) {
-        self.alone.converse(&mut self.broker, self.now);
+    fn run_controller(&mut self) {
+        self.controller
+            .exchange_messages(&mut self.broker, self.now);
     }
 
     fn send<R: Request>(&mut self, client: ClientId, version: i16, request: &R) {
-        let frame = Bytes::from(call(5, version, "me", request).concat()).slice(4..);
+        let frame = Bytes::from(encode_request(5, version, "me", request).concat()).slice(4..);
         self.broker.request(client, frame, self.now).unwrap();
     }
 
     fn flush(&mut self) {
         for (id, mut flush) in self.broker.begin_flush(self.now) {
-            let became = flush.run();
-            self.broker.end_flush(id, flush, became, self.now);
+            let result = flush.run();
+            self.broker.end_flush(id, flush, result, self.now);
         }
     }
 
-    fn wait(&mut self, time: Millis) {
+    fn advance(&mut self, time: Millis) {
         self.now += time;
         self.broker.tick(self.now);
-        self.decide();
+        self.run_controller();
     }
 
     /// The next response for a client.
-    fn answer<R: Request>(&mut self, client: ClientId, version: i16) -> Option<R::Answer> {
-        self.decide();
-        for (client, frame) in self.broker.answers() {
+    fn next_response<R: Request>(&mut self, client: ClientId, version: i16) -> Option<R::Response> {
+        self.run_controller();
+        for (client, frame) in self.broker.take_responses() {
             let frame = Bytes::from(frame.concat()).slice(4..);
-            self.answers.entry(client).or_default().push_back(frame);
+            self.responses.entry(client).or_default().push_back(frame);
         }
-        let frame = self.answers.get_mut(&client)?.pop_front()?;
-        let (correlation, answer) =
-            read_answer::<R>(&mut Reader::new(frame, 1000), version).unwrap();
+        let frame = self.responses.get_mut(&client)?.pop_front()?;
+        let (correlation, response) =
+            read_response::<R>(&mut Reader::new(frame, 1000), version).unwrap();
         assert_eq!(correlation, 5);
-        Some(answer)
+        Some(response)
     }
 
-    fn ask<R: Request>(&mut self, client: ClientId, version: i16, request: &R) -> R::Answer {
+    fn request<R: Request>(&mut self, client: ClientId, version: i16, request: &R) -> R::Response {
         self.send(client, version, request);
-        self.decide();
+        self.run_controller();
         self.flush();
-        self.answer::<R>(client, version).unwrap()
+        self.next_response::<R>(client, version).unwrap()
     }
 
     fn with_topic() -> (Self, ClientId) {
@@ -140,9 +144,9 @@ impl Lab {
             topics: Some(topics),
             ..MetadataRequest::default()
         };
-        let answer = lab.ask(client, 9, &request);
+        let response = lab.request(client, 9, &request);
         assert_eq!(
-            answer.topics[0].partitions.len(),
+            response.topics[0].partitions.len(),
             2,
             "the topic is auto-created"
         );
@@ -155,18 +159,18 @@ impl Lab {
             key: "g".into(),
             ..FindCoordinatorRequest::default()
         };
-        let found = lab.ask(client, 3, &request);
+        let found = lab.request(client, 3, &request);
         assert_eq!((found.error, found.broker), (ErrorCode::NONE, 7));
         (lab, client)
     }
 
     pub(super) fn fetch(&mut self, client: ClientId, offset: Offset) -> FetchedPartition {
-        let mut answer = self.ask(client, 12, &fetch(offset, 0));
-        answer.topics.remove(0).partitions.remove(0)
+        let mut response = self.request(client, 12, &fetch(offset, 0));
+        response.topics.remove(0).partitions.remove(0)
     }
 }
 
-fn produce(text: &str, stamp: Stamp) -> ProduceRequest {
+fn produce(text: &str, stamp: ProducerStamp) -> ProduceRequest {
     let record = NewRecord {
         timestamp: 3,
         key: None,
@@ -174,7 +178,7 @@ fn produce(text: &str, stamp: Stamp) -> ProduceRequest {
     };
     let partition = ProducePartition {
         index: 0,
-        records: Some(batch_of(&[record], stamp).into()),
+        records: Some(build_batch(&[record], stamp).into()),
     };
     ProduceRequest {
         acks: -1,
@@ -207,14 +211,14 @@ fn fetch(offset: Offset, max_wait_ms: i32) -> FetchRequest {
     }
 }
 
-fn outcome(answer: &ProduceAnswer) -> (ErrorCode, Offset) {
-    let partition = &answer.topics[0].partitions[0];
+fn outcome(response: &ProduceResponse) -> (ErrorCode, Offset) {
+    let partition = &response.topics[0].partitions[0];
     (partition.error, partition.base_offset)
 }
 
 fn values(records: &Bytes) -> Vec<String> {
     let (mut rest, mut found) = (&records[..], Vec::new());
-    while let Ok(batch) = Batch::first(rest) {
+    while let Ok(batch) = Batch::parse(rest) {
         let values = batch.records().map(|record| record.unwrap().value.unwrap());
         found.extend(values.map(|value| String::from_utf8_lossy(value).into_owned()));
         rest = &rest[batch.bytes.len()..];
@@ -223,19 +227,21 @@ fn values(records: &Bytes) -> Vec<String> {
 }
 
 #[test]
-fn nothing_is_acknowledged_nor_read_before_the_disk_has_it() {
-    let (mut lab, client) = Lab::with_topic();
+fn records_are_not_acknowledged_or_readable_before_the_flush() {
+    let (mut lab, client) = Harness::with_topic();
     for version in [3, 9] {
         let offset = Offset::from(version / 9);
-        lab.send(client, version, &produce("a", Stamp::NONE));
-        assert_eq!(lab.answer::<ProduceRequest>(client, version), None);
+        lab.send(client, version, &produce("a", ProducerStamp::NONE));
+        assert_eq!(lab.next_response::<ProduceRequest>(client, version), None);
         let other = lab.broker.connect();
         lab.send(other, 4, &fetch(offset, 0));
-        let read = lab.answer::<FetchRequest>(other, 4).unwrap();
+        let read = lab.next_response::<FetchRequest>(other, 4).unwrap();
         assert_eq!(read.topics[0].partitions[0].records, Some(Bytes::new()));
         lab.flush();
-        let answer = lab.answer::<ProduceRequest>(client, version).unwrap();
-        assert_eq!(outcome(&answer), (ErrorCode::NONE, offset));
+        let response = lab
+            .next_response::<ProduceRequest>(client, version)
+            .unwrap();
+        assert_eq!(outcome(&response), (ErrorCode::NONE, offset));
         let read = lab.fetch(other, offset);
         assert_eq!(
             (values(&read.records.unwrap()), read.high_watermark),
@@ -246,20 +252,20 @@ fn nothing_is_acknowledged_nor_read_before_the_disk_has_it() {
 
 #[test]
 fn a_disk_that_fails_acknowledges_nothing() {
-    let (mut lab, client) = Lab::with_topic();
+    let (mut lab, client) = Harness::with_topic();
     lab.disk.fail_syncs(1);
-    let answer = lab.ask(client, 9, &produce("a", Stamp::NONE));
-    assert_eq!(outcome(&answer), (ErrorCode::KAFKA_STORAGE_ERROR, -1));
-    assert_eq!(lab.broker.faults().count(), 1);
+    let response = lab.request(client, 9, &produce("a", ProducerStamp::NONE));
+    assert_eq!(outcome(&response), (ErrorCode::KAFKA_STORAGE_ERROR, -1));
+    assert_eq!(lab.broker.offline_replicas().count(), 1);
     assert_eq!(lab.fetch(client, 0).error, ErrorCode::KAFKA_STORAGE_ERROR);
 }
 
 #[test]
-fn what_a_producer_sends_twice_is_there_once() {
-    let (mut lab, client) = Lab::with_topic();
-    let InitProducerIdAnswer {
+fn an_idempotent_producers_retries_are_deduplicated() {
+    let (mut lab, client) = Harness::with_topic();
+    let InitProducerIdResponse {
         producer, epoch, ..
-    } = lab.ask(client, 4, &InitProducerIdRequest::default());
+    } = lab.request(client, 4, &InitProducerIdRequest::default());
     for (sequence, expected) in [
         (0, (ErrorCode::NONE, 0)),
         (1, (ErrorCode::NONE, 1)),
@@ -267,58 +273,62 @@ fn what_a_producer_sends_twice_is_there_once() {
         (1, (ErrorCode::NONE, 1)),
         (3, (ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER, -1)),
     ] {
-        let stamp = Stamp {
+        let stamp = ProducerStamp {
             producer,
             epoch,
             sequence,
         };
-        let answer = lab.ask(client, 9, &produce("a", stamp));
-        assert_eq!(outcome(&answer), expected);
+        let response = lab.request(client, 9, &produce("a", stamp));
+        assert_eq!(outcome(&response), expected);
     }
-    let mut again = lab.again();
+    let mut again = lab.restart();
     let client = again.broker.connect();
-    let other = again.ask(client, 4, &InitProducerIdRequest::default());
+    let other = again.request(client, 4, &InitProducerIdRequest::default());
     assert!(other.producer > producer, "a restart gives no id twice");
 }
 
 #[test]
-fn a_reader_waits_and_is_woken() {
-    let (mut lab, client) = Lab::with_topic();
+fn a_delayed_fetch_expires_or_is_woken() {
+    let (mut lab, client) = Harness::with_topic();
     let reader = lab.broker.connect();
     lab.send(reader, 12, &fetch(0, 500));
-    lab.wait(499);
-    assert_eq!(lab.answer::<FetchRequest>(reader, 12), None);
-    lab.wait(1);
-    let read = lab.answer::<FetchRequest>(reader, 12).unwrap();
+    lab.advance(499);
+    assert_eq!(lab.next_response::<FetchRequest>(reader, 12), None);
+    lab.advance(1);
+    let read = lab.next_response::<FetchRequest>(reader, 12).unwrap();
     assert_eq!(read.topics[0].partitions[0].records, Some(Bytes::new()));
     lab.send(reader, 12, &fetch(0, 500));
-    lab.ask(client, 9, &produce("a", Stamp::NONE));
-    let read = lab.answer::<FetchRequest>(reader, 12).unwrap();
+    lab.request(client, 9, &produce("a", ProducerStamp::NONE));
+    let read = lab.next_response::<FetchRequest>(reader, 12).unwrap();
     assert_eq!(
         values(read.topics[0].partitions[0].records.as_ref().unwrap()),
         ["a"]
     );
     assert_eq!(lab.fetch(reader, 2).error, ErrorCode::OFFSET_OUT_OF_RANGE);
-    assert!(lab.broker.deadlines.is_empty() && lab.broker.fetches.is_empty());
+    assert!(lab.broker.deadlines.is_empty() && lab.broker.delayed_fetches.is_empty());
 }
 
 #[test]
-fn a_power_loss_takes_nothing_that_was_acknowledged() {
+fn a_power_loss_loses_no_acknowledged_record() {
     for seed in 0..40 {
         let mut rng = fastrand::Rng::with_seed(seed);
-        let (mut lab, mut client) = Lab::with_topic();
+        let (mut lab, mut client) = Harness::with_topic();
         let mut acknowledged = 0;
         for number in 0..60 {
-            lab.send(client, 9, &produce(&number.to_string(), Stamp::NONE));
+            lab.send(
+                client,
+                9,
+                &produce(&number.to_string(), ProducerStamp::NONE),
+            );
             if rng.bool() {
                 lab.flush();
             }
-            while let Some(answer) = lab.answer::<ProduceRequest>(client, 9) {
-                acknowledged = outcome(&answer).1 + 1;
+            while let Some(response) = lab.next_response::<ProduceRequest>(client, 9) {
+                acknowledged = outcome(&response).1 + 1;
             }
             if rng.u8(..20) == 0 {
                 lab.disk.crash(&mut rng);
-                lab = lab.again();
+                lab = lab.restart();
                 client = lab.broker.connect();
                 let end = lab.fetch(client, 0).high_watermark;
                 assert!(end >= acknowledged, "seed {seed}: {end} of {acknowledged}");
@@ -328,9 +338,9 @@ fn a_power_loss_takes_nothing_that_was_acknowledged() {
 }
 
 #[test]
-fn what_comes_to_a_broker_that_was_closed_takes_nothing() {
-    let (mut lab, client) = Lab::with_topic();
-    lab.ask(client, 9, &produce("a", Stamp::NONE));
+fn metadata_after_close_deletes_no_log() {
+    let (mut lab, client) = Harness::with_topic();
+    lab.request(client, 9, &produce("a", ProducerStamp::NONE));
     lab.broker.close().unwrap();
     let topics = vec![MetadataRequestTopic::named("another")];
     let request = MetadataRequest {
@@ -338,34 +348,34 @@ fn what_comes_to_a_broker_that_was_closed_takes_nothing() {
         ..MetadataRequest::default()
     };
     lab.send(client, 9, &request);
-    lab.wait(1000);
+    lab.advance(1000);
     assert_eq!(lab.broker.size(), (2, 0), "it receives new metadata");
-    let mut lab = lab.again();
+    let mut lab = lab.restart();
     let client = lab.broker.connect();
     let read = lab.fetch(client, 0).records.unwrap();
     assert_eq!(values(&read), ["a"]);
 }
 
 #[test]
-fn a_damaged_partition_is_out_of_use_and_no_other() {
-    let (mut lab, client) = Lab::with_topic();
-    lab.ask(client, 9, &produce("a", Stamp::NONE));
+fn only_the_corrupt_partition_goes_offline() {
+    let (mut lab, client) = Harness::with_topic();
+    lab.request(client, 9, &produce("a", ProducerStamp::NONE));
     let topics = lab.disk.list(Path::new("topics")).unwrap();
     lab.disk.kill();
     let file = format!("topics/{}/0/{:020}.log", topics[0], 0);
     assert!(lab.disk.flip(Path::new(&file), 65, 3));
-    let mut lab = lab.again();
+    let mut lab = lab.restart();
     let client = lab.broker.connect();
     assert_eq!(
         lab.broker
-            .faults()
+            .offline_replicas()
             .map(|(topic, index, _)| (topic, index))
             .collect::<Vec<_>>(),
         [("t", 0)]
     );
     assert_eq!(lab.fetch(client, 0).error, ErrorCode::KAFKA_STORAGE_ERROR);
-    let answer = lab.ask(client, 9, &MetadataRequest::default());
-    let leaders = answer.topics[0]
+    let response = lab.request(client, 9, &MetadataRequest::default());
+    let leaders = response.topics[0]
         .partitions
         .iter()
         .map(|partition| partition.leader);
@@ -373,27 +383,27 @@ fn a_damaged_partition_is_out_of_use_and_no_other() {
 }
 
 #[test]
-fn who_has_heard_of_nothing_does_not_say_that_there_is_nothing() {
-    let (lab, _) = Lab::with_topic();
-    let broker = Broker::open(Arc::new(lab.disk.clone()), Lab::settings(), lab.now).unwrap();
-    let mut lab = Lab { broker, ..lab };
+fn a_metadata_request_waits_for_the_first_metadata() {
+    let (lab, _) = Harness::with_topic();
+    let broker = Broker::open(Arc::new(lab.disk.clone()), Harness::settings(), lab.now).unwrap();
+    let mut lab = Harness { broker, ..lab };
     let client = lab.broker.connect();
     let topics = vec![MetadataRequestTopic::named("t")];
     let request = MetadataRequest {
         topics: Some(topics),
-        creates: false,
+        allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
     lab.send(client, 9, &request);
-    assert!(lab.broker.answers().is_empty());
-    lab.wait(0);
-    let answer = lab.answer::<MetadataRequest>(client, 9).unwrap();
-    assert_eq!(answer.topics[0].partitions.len(), 2);
+    assert!(lab.broker.take_responses().is_empty());
+    lab.advance(0);
+    let response = lab.next_response::<MetadataRequest>(client, 9).unwrap();
+    assert_eq!(response.topics[0].partitions.len(), 2);
 }
 
 #[test]
-fn topics_are_made_and_removed() {
-    let (mut lab, client) = Lab::with_topic();
+fn topics_are_created_and_deleted() {
+    let (mut lab, client) = Harness::with_topic();
     let new = |name: &str, partitions| NewTopic {
         name: name.into(),
         partitions,
@@ -405,8 +415,8 @@ fn topics_are_made_and_removed() {
         topics,
         ..CreateTopicsRequest::default()
     };
-    let answer = lab.ask(client, 6, &request);
-    let errors: Vec<_> = answer.topics.iter().map(|topic| topic.error).collect();
+    let response = lab.request(client, 6, &request);
+    let errors: Vec<_> = response.topics.iter().map(|topic| topic.error).collect();
     assert_eq!(
         errors,
         [
@@ -420,15 +430,15 @@ fn topics_are_made_and_removed() {
         names: vec!["t".into(), "v".into()],
         ..DeleteTopicsRequest::default()
     };
-    let answer = lab.ask(client, 5, &request);
+    let response = lab.request(client, 5, &request);
     assert_eq!(
-        answer.topics[1].error,
+        response.topics[1].error,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
     lab.disk.kill();
-    let mut lab = lab.again();
+    let mut lab = lab.restart();
     let client = lab.broker.connect();
-    let names = lab.ask(
+    let names = lab.request(
         client,
         0,
         &MetadataRequest {
@@ -447,30 +457,30 @@ fn topics_are_made_and_removed() {
 }
 
 #[test]
-fn a_newer_client_learns_what_is_spoken() {
-    let mut lab = Lab::new();
+fn a_newer_client_gets_the_supported_versions() {
+    let mut lab = Harness::new();
     let client = lab.broker.connect();
-    let mut frame = call(5, 3, "me", &ApiVersionsRequest::default()).concat();
+    let mut frame = encode_request(5, 3, "me", &ApiVersionsRequest::default()).concat();
     frame[7] = 99;
     lab.broker
         .request(client, Bytes::from(frame).slice(4..), 0)
         .unwrap();
-    let answer = lab.answer::<ApiVersionsRequest>(client, 0).unwrap();
-    assert_eq!(answer.error, ErrorCode::UNSUPPORTED_VERSION);
+    let response = lab.next_response::<ApiVersionsRequest>(client, 0).unwrap();
+    assert_eq!(response.error, ErrorCode::UNSUPPORTED_VERSION);
     assert!(
-        answer
+        response
             .apis
             .iter()
-            .any(|api| (api.key, api.oldest, api.newest) == (0, 0, 9))
+            .any(|api| (api.key, api.min_version, api.max_version) == (0, 0, 9))
     );
 }
 
 #[test]
 fn a_disk_of_another_broker_is_refused() {
-    let lab = Lab::new();
+    let lab = Harness::new();
     let other = Settings {
         broker: 8,
-        ..Lab::settings()
+        ..Harness::settings()
     };
     let refused = Broker::open(Arc::new(lab.disk.clone()), other, 0).map(drop);
     assert!(
@@ -479,17 +489,17 @@ fn a_disk_of_another_broker_is_refused() {
             .to_string()
             .contains("belongs to broker 7 of cluster c")
     );
-    assert_eq!(lab.again().broker.incarnation(), lab.broker.incarnation());
+    assert_eq!(lab.restart().broker.incarnation(), lab.broker.incarnation());
 }
 
 #[test]
-fn any_bytes_are_answered() {
-    let (mut lab, mut client) = Lab::with_topic();
+fn mutated_requests_do_not_break_the_broker() {
+    let (mut lab, mut client) = Harness::with_topic();
     let mut rng = fastrand::Rng::with_seed(4);
     let frames = [
-        call(1, 9, "me", &produce("a", Stamp::NONE)).concat(),
-        call(1, 12, "me", &fetch(0, 100)).concat(),
-        call(
+        encode_request(1, 9, "me", &produce("a", ProducerStamp::NONE)).concat(),
+        encode_request(1, 12, "me", &fetch(0, 100)).concat(),
+        encode_request(
             1,
             6,
             "me",
@@ -520,12 +530,12 @@ fn any_bytes_are_answered() {
         }
         if rng.u8(..50) == 0 {
             lab.flush();
-            lab.wait(rng.i64(0..100));
-            lab.broker.answers();
+            lab.advance(rng.i64(0..100));
+            lab.broker.take_responses();
         }
     }
     assert!(taken > 1000 && refused > 1000, "{taken} {refused}");
     let client = lab.broker.connect();
-    let answer = lab.ask(client, 9, &produce("a", Stamp::NONE));
-    assert_eq!(outcome(&answer).0, ErrorCode::NONE);
+    let response = lab.request(client, 9, &produce("a", ProducerStamp::NONE));
+    assert_eq!(outcome(&response).0, ErrorCode::NONE);
 }

@@ -3,20 +3,20 @@
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
-use super::serve::Serve;
+use super::dispatch::Serve;
 use super::{Broker, PartitionId};
 use crate::Millis;
-use crate::clients::Call;
-use crate::cluster::{Command, Create, Delete, Outcome};
-use crate::settings::REPLICAS;
+use crate::clients::RequestContext;
+use crate::cluster::{Command, CreateTopic, Delete, Outcome};
+use crate::settings::DEFAULT_REPLICATION_FACTOR;
 
-const LONGEST_NAME: usize = 249;
+const MAX_NAME_LENGTH: usize = 249;
 /// Each roll syncs several files on the event loop, which must keep sending heartbeats.
 const MAX_ROLLS_PER_TICK: usize = 16;
 
 /// A topic to create. Unset fields use the broker's defaults.
 #[derive(Clone, Debug, Default)]
-pub struct Wanted {
+pub struct TopicSpec {
     /// The name.
     pub name: String,
     /// The partition count.
@@ -24,14 +24,14 @@ pub struct Wanted {
     /// The replication factor.
     pub replicas: Option<i32>,
     /// The topic configs.
-    pub settings: Vec<NewSetting>,
+    pub settings: Vec<ConfigEntry>,
     /// Validate without applying.
-    pub only_validates: bool,
+    pub validate_only: bool,
 }
 
-impl Wanted {
+impl TopicSpec {
     /// A topic with all defaults.
-    pub fn of(name: String) -> Self {
+    pub fn named(name: String) -> Self {
         Self {
             name,
             ..Self::default()
@@ -41,33 +41,33 @@ impl Wanted {
 
 impl Broker {
     /// The command that creates a topic.
-    pub(super) fn creation(&mut self, wanted: Wanted) -> Command {
+    pub(super) fn create_topic_command(&mut self, spec: TopicSpec) -> Command {
         let own = &self.settings;
-        let settings = own.topic.with(&wanted.settings);
+        let settings = own.topic.with_overrides(&spec.settings);
         let settings = settings.unwrap_or_else(|_| own.topic.clone());
-        Command::Create(Create {
+        Command::CreateTopic(CreateTopic {
             id: self.rng.u128(1..),
-            name: wanted.name,
-            partitions: wanted.partitions.unwrap_or(own.partitions),
-            replicas: wanted.replicas.unwrap_or(REPLICAS),
-            grows: wanted.replicas.is_none(),
-            least_in_sync: settings.least_in_sync,
-            most_on_broker: i32::try_from(own.max_partitions).unwrap_or(i32::MAX),
-            settings: wanted.settings,
-            only_validates: wanted.only_validates,
+            name: spec.name,
+            partitions: spec.partitions.unwrap_or(own.partitions),
+            replicas: spec.replicas.unwrap_or(DEFAULT_REPLICATION_FACTOR),
+            allows_fewer_replicas: spec.replicas.is_none(),
+            min_isr: settings.min_isr,
+            max_partitions_per_broker: i32::try_from(own.max_partitions).unwrap_or(i32::MAX),
+            settings: spec.settings,
+            validate_only: spec.validate_only,
         })
     }
 
     /// Applies retention to all local partitions.
-    pub(super) fn retain(&mut self, now: Millis) {
-        for topic in self.seat.state.topics.values() {
-            let Ok(settings) = self.settings.topic.with(&topic.settings) else {
+    pub(super) fn apply_retention(&mut self, now: Millis) {
+        for topic in self.lifecycle.metadata.topics.values() {
+            let Ok(settings) = self.settings.topic.with_overrides(&topic.settings) else {
                 continue;
             };
             let of_topic = self.partitions.range_mut(PartitionId::all_of(topic.id));
             for (id, partition) in of_topic {
                 self.to_roll.insert(*id);
-                partition.retain(settings.kept(), now);
+                partition.delete_old_segments(settings.effective_retention(), now);
             }
         }
     }
@@ -80,8 +80,8 @@ impl Broker {
     }
 
     /// The checks of a new topic that need no controller.
-    fn judge_wanted(&self, topic: &NewTopic) -> Result<(), (ErrorCode, String)> {
-        if !is_name(&topic.name) {
+    fn validate_new_topic(&self, topic: &NewTopic) -> Result<(), (ErrorCode, String)> {
+        if !is_valid_topic_name(&topic.name) {
             let why =
                 "a name has 1 to 249 letters, digits, `.`, `_` or `-`, and is neither `.` nor `..`";
             return Err((ErrorCode::INVALID_TOPIC, why.into()));
@@ -92,14 +92,14 @@ impl Broker {
         }
         check_lengths(&topic.settings)?;
         self.check_max_message_bytes(&topic.settings)?;
-        let known = self.settings.topic.with(&topic.settings);
+        let known = self.settings.topic.with_overrides(&topic.settings);
         known.map_err(|why| (ErrorCode::INVALID_CONFIG, why))?;
         Ok(())
     }
 
     /// Fills in the name and id of a topic to delete, or the error.
     fn resolve_deletion(&self, DeleteTopic { name, id }: DeleteTopic) -> DeletedTopic {
-        let state = &self.seat.state;
+        let state = &self.lifecycle.metadata;
         let found = match &name {
             None => state.topic(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID),
             Some(name) if id == 0 => state
@@ -121,7 +121,7 @@ impl Broker {
     }
 
     fn created(&self, topic: &NewTopic, outcome: Outcome) -> CreatedTopic {
-        let made = self.seat.state.topics.get(&topic.name);
+        let made = self.lifecycle.metadata.topics.get(&topic.name);
         let made = made.filter(|_| outcome.error == ErrorCode::NONE);
         let replicas = made.and_then(|made| made.partitions.first());
         CreatedTopic {
@@ -130,7 +130,7 @@ impl Broker {
             error: outcome.error,
             message: outcome.message,
             partitions: made.map_or(-1, |made| made.partitions.len() as i32),
-            replicas: replicas.map_or(-1, |keepers| keepers.replicas.len() as i16),
+            replicas: replicas.map_or(-1, |partition_state| partition_state.replicas.len() as i16),
             // The Java client fails without the configs.
             settings: Some(self.created_settings(&topic.name)),
         }
@@ -138,78 +138,90 @@ impl Broker {
 }
 
 impl Serve for CreateTopicsRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<CreateTopicsAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<CreateTopicsResponse> {
         let some = |number: i32| Some(number).filter(|number| *number != -1);
         let (mut creations, mut refused) = (Vec::new(), Vec::new());
         for topic in &self.topics {
-            let judged = broker.judge_wanted(topic);
-            if judged.is_ok() {
-                creations.push(broker.creation(Wanted {
+            let validated = broker.validate_new_topic(topic);
+            if validated.is_ok() {
+                creations.push(broker.create_topic_command(TopicSpec {
                     name: topic.name.clone(),
                     partitions: some(topic.partitions),
                     replicas: some(topic.replicas.into()),
                     settings: topic.settings.clone(),
-                    only_validates: self.only_validates,
+                    validate_only: self.validate_only,
                 }));
             }
-            refused.push(judged.err());
+            refused.push(validated.err());
         }
         let call = call.clone();
         let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
             let mut outcomes = outcomes.into_iter().flatten();
             let topics = self.topics.iter().zip(refused).map(|(topic, refused)| {
                 let outcome = match refused {
-                    Some((error, why)) => refusal(error, Some(why)),
-                    None => outcomes.next().unwrap_or_else(too_late),
+                    Some((error, why)) => rejected(error, Some(why)),
+                    None => outcomes.next().unwrap_or_else(timed_out),
                 };
                 broker.created(topic, outcome)
             });
-            let answer = CreateTopicsAnswer {
+            let response = CreateTopicsResponse {
                 throttle_ms: 0,
                 topics: topics.collect(),
             };
-            broker.answer::<Self>(&call, &answer);
+            broker.respond::<Self>(&call, &response);
         };
-        broker.ask(creations, now, Box::new(then));
+        broker.call_controller(creations, now, Box::new(then));
         None
     }
 }
 
 impl Serve for DeleteTopicsRequest {
-    fn serve(self, broker: &mut Broker, call: &Call, now: Millis) -> Option<DeleteTopicsAnswer> {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        call: &RequestContext,
+        now: Millis,
+    ) -> Option<DeleteTopicsResponse> {
         let named = self.names.into_iter().map(|name| DeleteTopic {
             name: Some(name),
             id: 0,
         });
-        let asked = named.chain(self.topics);
-        let topics: Vec<_> = asked.map(|topic| broker.resolve_deletion(topic)).collect();
+        let requested = named.chain(self.topics);
+        let topics: Vec<_> = requested
+            .map(|topic| broker.resolve_deletion(topic))
+            .collect();
         let known = topics.iter().filter(|topic| topic.error == ErrorCode::NONE);
         let deletions = known
-            .map(|topic| Command::Delete(Delete { id: topic.id }))
+            .map(|topic| Command::DeleteTopic(Delete { id: topic.id }))
             .collect();
         let call = call.clone();
         let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
             let mut outcomes = outcomes.into_iter().flatten();
             let topics = topics.into_iter().map(|mut topic| {
                 if topic.error == ErrorCode::NONE {
-                    let outcome = outcomes.next().unwrap_or_else(too_late);
+                    let outcome = outcomes.next().unwrap_or_else(timed_out);
                     (topic.error, topic.message) = (outcome.error, outcome.message);
                 }
                 topic
             });
-            let answer = DeleteTopicsAnswer {
+            let response = DeleteTopicsResponse {
                 throttle_ms: 0,
                 topics: topics.collect(),
             };
-            broker.answer::<Self>(&call, &answer);
+            broker.respond::<Self>(&call, &response);
         };
-        broker.ask(deletions, now, Box::new(then));
+        broker.call_controller(deletions, now, Box::new(then));
         None
     }
 }
 
 /// Refuses settings that the metadata log cannot hold: its strings have a 16-bit length, unlike those of flexible requests.
-pub fn check_lengths(settings: &[NewSetting]) -> Result<(), (ErrorCode, String)> {
+pub fn check_lengths(settings: &[ConfigEntry]) -> Result<(), (ErrorCode, String)> {
     const MAX_BYTES: usize = i16::MAX as usize;
     let fits = |text: &String| text.len() <= MAX_BYTES;
     if settings
@@ -223,7 +235,7 @@ pub fn check_lengths(settings: &[NewSetting]) -> Result<(), (ErrorCode, String)>
 }
 
 /// The outcome of a command that was rejected before it reached the controller.
-pub fn refusal(error: ErrorCode, message: Option<String>) -> Outcome {
+pub fn rejected(error: ErrorCode, message: Option<String>) -> Outcome {
     Outcome {
         error,
         message,
@@ -232,14 +244,14 @@ pub fn refusal(error: ErrorCode, message: Option<String>) -> Outcome {
 }
 
 /// The outcome of a controller request that timed out.
-pub fn too_late() -> Outcome {
-    refusal(ErrorCode::REQUEST_TIMED_OUT, None)
+pub fn timed_out() -> Outcome {
+    rejected(ErrorCode::REQUEST_TIMED_OUT, None)
 }
 
 /// Whether a topic name is valid.
-pub fn is_name(name: &str) -> bool {
+pub fn is_valid_topic_name(name: &str) -> bool {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
-    (1..=LONGEST_NAME).contains(&name.len())
+    (1..=MAX_NAME_LENGTH).contains(&name.len())
         && name.chars().all(is_allowed)
         && name != "."
         && name != ".."

@@ -10,19 +10,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::machine::Machine;
-use super::message::{Answer, Ask, Controls, Envelope, Message};
-use super::state::{Command, Outcome, Presence, State, level_of};
+use super::machine::MetadataMachine;
+use super::message::{ControllerHint, ControllerRequest, ControllerResponse, Envelope, Message};
+use super::state::{BrokerSession, ClusterMetadata, Command, Outcome, level_of};
 
 /// The number of commands after which a proposal is closed.
-const MOST_AT_ONCE: usize = 4096;
+const MAX_BATCH_COMMANDS: usize = 4096;
 /// Limit on queued requests. Further ones are dropped, and the broker retries.
-const MOST_WAITING: usize = 100_000;
+const MAX_QUEUED_REQUESTS: usize = 100_000;
 /// Preferred leader elections start after all replicas have been in sync for this many session timeouts. A flapping broker
 /// therefore moves no leadership.
-const CALM: u32 = 4;
+const STABLE_SESSION_TIMEOUTS: u32 = 4;
 /// Preferred leader elections per round. Each makes clients refresh their metadata.
-const PUT_BACK: usize = 100;
+const MAX_PREFERRED_ELECTIONS: usize = 100;
 
 /// An event for the controller.
 #[derive(Clone, Debug)]
@@ -34,15 +34,15 @@ pub enum Input {
     /// The group's feature level, as the local member knows it.
     Level(u32),
     /// The local member's current metadata.
-    State(Arc<State>),
+    State(Arc<ClusterMetadata>),
     /// A message from a broker.
-    Heard(Envelope),
+    Message(Envelope),
     /// A proposal has completed.
     Proposed {
         /// The proposal's id.
         ticket: u64,
         /// The state machine's response; `None` if the outcome is unknown.
-        answer: Option<Bytes>,
+        response: Option<Bytes>,
     },
 }
 
@@ -68,33 +68,33 @@ pub enum Effect {
 }
 
 /// Identifies a request: broker id, session and request number.
-type Asker = (i32, i64, i64);
+type Requester = (i32, i64, i64);
 
 /// The in-flight proposal, with each requester and its number of commands.
 #[derive(Debug, Default)]
 struct Proposal {
     ticket: u64,
-    askers: Vec<(Asker, usize)>,
+    requesters: Vec<(Requester, usize)>,
 }
 
 /// The sans-I/O controller.
 #[derive(Debug)]
 pub struct Controller {
-    own: i32,
+    broker_id: i32,
     /// A broker is fenced after this long without a heartbeat.
-    silence: Duration,
+    session_timeout: Duration,
     leader: Option<i32>,
     /// When the raft leader last changed.
     since: Duration,
     /// The feature level that all brokers support.
     level: u32,
-    state: Arc<State>,
+    state: Arc<ClusterMetadata>,
     /// Since when all replicas are in sync, or the last preferred election round. `None` while a partition is under-replicated.
-    well_since: Option<Duration>,
-    heard: BTreeMap<i32, (i64, Duration)>,
-    waiting: BTreeMap<Asker, Vec<Command>>,
+    stable_since: Option<Duration>,
+    last_heartbeats: BTreeMap<i32, (i64, Duration)>,
+    waiting: BTreeMap<Requester, Vec<Command>>,
     /// Commands that need no response.
-    unasked: Vec<Command>,
+    one_way_commands: Vec<Command>,
     proposal: Option<Proposal>,
     last_ticket: u64,
     next: Duration,
@@ -102,18 +102,18 @@ pub struct Controller {
 
 impl Controller {
     /// Creates the controller that runs beside broker `own`.
-    pub fn new(own: i32, silence: Duration, now: Duration) -> Self {
+    pub fn new(own: i32, session_timeout: Duration, now: Duration) -> Self {
         Self {
-            own,
-            silence,
+            broker_id: own,
+            session_timeout,
             leader: None,
             since: now,
             level: 0,
             state: Arc::default(),
-            well_since: None,
-            heard: BTreeMap::new(),
+            stable_since: None,
+            last_heartbeats: BTreeMap::new(),
             waiting: BTreeMap::new(),
-            unasked: Vec::new(),
+            one_way_commands: Vec::new(),
             proposal: None,
             last_ticket: 0,
             next: now,
@@ -124,16 +124,16 @@ impl Controller {
     pub fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
         match input {
             Input::Tick => {}
-            Input::Leader(leader) => self.lead(leader, now),
+            Input::Leader(leader) => self.set_leader(leader, now),
             Input::Level(level) => self.level = level,
-            Input::State(state) => self.learn(state, now, out),
-            Input::Heard(envelope) => self.hear(envelope, now, out),
-            Input::Proposed { ticket, answer } => self.proposed(ticket, answer, out),
+            Input::State(state) => self.update_metadata(state, now, out),
+            Input::Message(envelope) => self.handle_message(envelope, now, out),
+            Input::Proposed { ticket, response } => self.proposed(ticket, response, out),
         }
-        if self.acts() && self.proposal.is_none() {
+        if self.is_active() && self.proposal.is_none() {
             self.propose(now, out);
         }
-        self.next = now + self.silence / 8;
+        self.next = now + self.session_timeout / 8;
     }
 
     /// When the next [`Input::Tick`] is due.
@@ -142,121 +142,145 @@ impl Controller {
     }
 
     /// Whether this controller believes that it is the active one.
-    pub fn acts(&self) -> bool {
-        self.leader == Some(self.own)
+    pub fn is_active(&self) -> bool {
+        self.leader == Some(self.broker_id)
     }
 
-    fn lead(&mut self, leader: Option<i32>, now: Duration) {
+    fn set_leader(&mut self, leader: Option<i32>, now: Duration) {
         if leader != self.leader {
             self.leader = leader;
             // Every broker gets a full session timeout to reach the new controller.
             self.since = now;
-            self.well_since = self.well_since.map(|_| now);
-            self.heard.clear();
+            self.stable_since = self.stable_since.map(|_| now);
+            self.last_heartbeats.clear();
             self.waiting.clear();
-            self.unasked.clear();
+            self.one_way_commands.clear();
         }
     }
 
-    fn learn(&mut self, state: Arc<State>, now: Duration, out: &mut Vec<Effect>) {
+    fn update_metadata(
+        &mut self,
+        state: Arc<ClusterMetadata>,
+        now: Duration,
+        out: &mut Vec<Effect>,
+    ) {
         if state.version <= self.state.version {
             return;
         }
         self.state = state;
-        let is_whole = self.state.is_whole();
-        self.well_since = is_whole.then(|| self.well_since.unwrap_or(now));
-        if self.acts() {
+        let is_healthy = self.state.is_fully_replicated();
+        self.stable_since = is_healthy.then(|| self.stable_since.unwrap_or(now));
+        if self.is_active() {
             for broker in self.state.brokers.keys() {
-                send(*broker, Message::State(Arc::clone(&self.state)), out);
+                send(*broker, Message::Metadata(Arc::clone(&self.state)), out);
             }
         }
     }
 
-    fn hear(&mut self, envelope: Envelope, now: Duration, out: &mut Vec<Effect>) {
+    fn handle_message(&mut self, envelope: Envelope, now: Duration, out: &mut Vec<Effect>) {
         let Envelope {
             from,
             session,
             message,
             ..
         } = envelope;
-        if !self.acts() {
+        if !self.is_active() {
             // Redirect the broker to the active controller, if that is known.
             let broker = self.leader.unwrap_or(-1);
-            return send(from, Message::Controls(Controls { broker }), out);
+            return send(
+                from,
+                Message::ControllerHint(ControllerHint { broker }),
+                out,
+            );
         }
         match message {
-            Message::Beat(beat) => {
-                self.heard.insert(from, (session, now));
-                send(from, Message::Controls(Controls { broker: self.own }), out);
+            Message::Heartbeat(beat) => {
+                self.last_heartbeats.insert(from, (session, now));
+                send(
+                    from,
+                    Message::ControllerHint(ControllerHint {
+                        broker: self.broker_id,
+                    }),
+                    out,
+                );
                 if beat.version < self.state.version {
-                    send(from, Message::State(Arc::clone(&self.state)), out);
+                    send(from, Message::Metadata(Arc::clone(&self.state)), out);
                 }
             }
-            Message::Ask(ask) if level_of(&ask.commands) > self.level => {
+            Message::Request(ask) if level_of(&ask.commands) > self.level => {
                 let refused = Outcome::too_new(level_of(&ask.commands), self.level);
                 let (number, outcomes) = (ask.number, vec![refused; ask.commands.len()]);
-                send(from, Message::Answer(Answer { number, outcomes }), out);
+                send(
+                    from,
+                    Message::Response(ControllerResponse { number, outcomes }),
+                    out,
+                );
             }
-            Message::Ask(Ask { number: 0, .. }) if self.unasked.len() > MOST_WAITING => {}
-            Message::Ask(Ask {
+            Message::Request(ControllerRequest { number: 0, .. })
+                if self.one_way_commands.len() > MAX_QUEUED_REQUESTS => {}
+            Message::Request(ControllerRequest {
                 number: 0,
                 commands,
             }) => {
                 let leaves = |command: &Command| matches!(command, Command::Fence(whom) if whom.broker == from);
                 if commands.iter().any(leaves) {
                     // Otherwise its last heartbeat would unfence it again.
-                    self.heard.remove(&from);
+                    self.last_heartbeats.remove(&from);
                 }
-                self.unasked.extend(commands);
+                self.one_way_commands.extend(commands);
             }
-            Message::Ask(Ask { number, commands }) => {
-                let asker = (from, session, number);
+            Message::Request(ControllerRequest { number, commands }) => {
+                let requester = (from, session, number);
                 let is_under_way = |proposal: &Proposal| {
-                    let mut askers = proposal.askers.iter();
-                    askers.any(|(other, _)| *other == asker)
+                    let mut requesters = proposal.requesters.iter();
+                    requesters.any(|(other, _)| *other == requester)
                 };
                 let is_known = self.proposal.as_ref().is_some_and(is_under_way);
-                if !is_known && self.waiting.len() < MOST_WAITING {
-                    self.waiting.insert(asker, commands);
+                if !is_known && self.waiting.len() < MAX_QUEUED_REQUESTS {
+                    self.waiting.insert(requester, commands);
                 }
             }
             _ => {}
         }
     }
 
-    fn proposed(&mut self, ticket: u64, answer: Option<Bytes>, out: &mut Vec<Effect>) {
+    fn proposed(&mut self, ticket: u64, response: Option<Bytes>, out: &mut Vec<Effect>) {
         let ended = self.proposal.take_if(|proposal| proposal.ticket == ticket);
         // Brokers that get no response retry.
-        let (Some(Proposal { askers, .. }), Some(answer)) = (ended, answer) else {
+        let (Some(Proposal { requesters, .. }), Some(response)) = (ended, response) else {
             return;
         };
-        let mut outcomes: Vec<Outcome> = Machine::outcomes(answer);
-        for ((broker, _, number), many) in askers {
+        let mut outcomes: Vec<Outcome> = MetadataMachine::outcomes(response);
+        for ((broker, _, number), many) in requesters {
             let rest = outcomes.split_off(many.min(outcomes.len()));
             let outcomes = std::mem::replace(&mut outcomes, rest);
-            send(broker, Message::Answer(Answer { number, outcomes }), out);
+            send(
+                broker,
+                Message::Response(ControllerResponse { number, outcomes }),
+                out,
+            );
         }
     }
 
     fn propose(&mut self, now: Duration, out: &mut Vec<Effect>) {
-        let (mut commands, mut askers) = (Vec::new(), Vec::new());
-        while let Some((asker, asked)) = self.waiting.pop_first() {
-            askers.push((asker, asked.len()));
-            commands.extend(asked);
-            if commands.len() > MOST_AT_ONCE {
+        let (mut commands, mut requesters) = (Vec::new(), Vec::new());
+        while let Some((requester, requested)) = self.waiting.pop_first() {
+            requesters.push((requester, requested.len()));
+            commands.extend(requested);
+            if commands.len() > MAX_BATCH_COMMANDS {
                 break;
             }
         }
-        commands.extend(self.presence(now));
-        commands.append(&mut self.unasked);
-        commands.extend(self.put_back(now));
+        commands.extend(self.fencing_commands(now));
+        commands.append(&mut self.one_way_commands);
+        commands.extend(self.preferred_elections(now));
         if commands.is_empty() {
             return;
         }
         self.last_ticket += 1;
         let (ticket, level) = (self.last_ticket, level_of(&commands));
-        self.proposal = Some(Proposal { ticket, askers });
-        let commands = Machine::encode(&commands);
+        self.proposal = Some(Proposal { ticket, requesters });
+        let commands = MetadataMachine::encode(&commands);
         out.push(Effect::Propose {
             ticket,
             level,
@@ -265,29 +289,33 @@ impl Controller {
     }
 
     /// Preferred leader elections, once the cluster has been stable for long enough.
-    fn put_back(&mut self, now: Duration) -> Vec<Command> {
-        let is_calm = |since: Duration| now > since + self.silence * CALM;
-        if !self.well_since.is_some_and(is_calm) {
+    fn preferred_elections(&mut self, now: Duration) -> Vec<Command> {
+        let is_calm =
+            |since: Duration| now > since + self.session_timeout * STABLE_SESSION_TIMEOUTS;
+        if !self.stable_since.is_some_and(is_calm) {
             return Vec::new();
         }
-        self.well_since = Some(now);
-        let astray = self.state.astray(PUT_BACK).into_iter();
-        let commands = astray.map(Command::Elect);
+        self.stable_since = Some(now);
+        let imbalanced = self
+            .state
+            .imbalanced_partitions(MAX_PREFERRED_ELECTIONS)
+            .into_iter();
+        let commands = imbalanced.map(Command::ElectPreferred);
         commands.filter(|one| one.level() <= self.level).collect()
     }
 
     /// Commands that fence expired brokers and unfence returned ones.
-    fn presence(&self, now: Duration) -> Vec<Command> {
+    fn fencing_commands(&self, now: Duration) -> Vec<Command> {
         let changed = self.state.brokers.iter().filter_map(|(broker, member)| {
             let (broker, session) = (*broker, member.session);
-            let heard = self.heard.get(&broker);
+            let heard = self.last_heartbeats.get(&broker);
             let heard = heard.filter(|heard| heard.0 == session);
             let since = heard.map_or(self.since, |heard| heard.1);
-            let is_silent = now > since + self.silence;
-            let presence = Presence { broker, session };
+            let is_silent = now > since + self.session_timeout;
+            let presence = BrokerSession { broker, session };
             match (is_silent, member.is_fenced) {
                 (true, false) => Some(Command::Fence(presence)),
-                (false, true) if heard.is_some() => Some(Command::Return(presence)),
+                (false, true) if heard.is_some() => Some(Command::Unfence(presence)),
                 _ => None,
             }
         });
@@ -303,50 +331,52 @@ fn send(to: i32, message: Message, out: &mut Vec<Effect>) {
 mod tests {
     use quorate_kafka::ErrorCode;
 
-    use super::super::message::Beat;
-    use super::super::state::{Create, Elect, FEATURE_LEVEL, Member, Register, Sync};
+    use super::super::message::BrokerHeartbeat;
+    use super::super::state::{
+        AlterIsr, BrokerRegistration, CreateTopic, Elect, FEATURE_LEVEL, Register,
+    };
     use super::*;
 
-    const SILENCE: Duration = Duration::from_secs(2);
+    const SESSION_TIMEOUT: Duration = Duration::from_secs(2);
 
     struct World {
         controller: Controller,
-        state: State,
+        state: ClusterMetadata,
         now: Duration,
         /// The outcomes in the last response.
-        answered: Vec<Outcome>,
+        outcomes: Vec<Outcome>,
     }
 
     impl World {
         /// Two brokers.
         fn new() -> Self {
             let mut world = Self {
-                controller: Controller::new(0, SILENCE, Duration::ZERO),
-                state: State::default(),
+                controller: Controller::new(0, SESSION_TIMEOUT, Duration::ZERO),
+                state: ClusterMetadata::default(),
                 now: Duration::ZERO,
-                answered: Vec::new(),
+                outcomes: Vec::new(),
             };
-            world.take(Input::Leader(Some(0)));
-            world.ask(0, Command::Begin(State::default()));
+            world.step(Input::Leader(Some(0)));
+            world.request(0, Command::Bootstrap(ClusterMetadata::default()));
             for broker in 0..2 {
-                let member = Member {
+                let member = BrokerRegistration {
                     session: 1,
-                    ..Member::default()
+                    ..BrokerRegistration::default()
                 };
                 let register = Register {
                     broker,
                     replaces: 0,
-                    member,
+                    registration: member,
                     ends: None,
                 };
-                world.ask(broker, Command::Register(register));
-                world.beat(broker);
+                world.request(broker, Command::Register(register));
+                world.heartbeat(broker);
             }
             world
         }
 
         /// Handles an event and commits proposals immediately.
-        fn take(&mut self, input: Input) {
+        fn step(&mut self, input: Input) {
             let mut effects = Vec::new();
             self.controller.step(input, self.now, &mut effects);
             for effect in effects {
@@ -354,22 +384,23 @@ mod tests {
                     Effect::Propose {
                         ticket, commands, ..
                     } => {
-                        let answer = Some(Machine::run(&mut self.state, commands).unwrap());
-                        self.take(Input::State(Arc::new(self.state.clone())));
-                        self.take(Input::Proposed { ticket, answer });
+                        let response =
+                            Some(MetadataMachine::run(&mut self.state, commands).unwrap());
+                        self.step(Input::State(Arc::new(self.state.clone())));
+                        self.step(Input::Proposed { ticket, response });
                     }
                     Effect::Send {
-                        message: Message::Answer(answer),
+                        message: Message::Response(response),
                         ..
-                    } => self.answered = answer.outcomes,
+                    } => self.outcomes = response.outcomes,
                     Effect::Send { .. } => {}
                 }
             }
         }
 
-        fn hear(&mut self, from: i32, message: Message) {
-            self.now += SILENCE / 10;
-            self.take(Input::Heard(Envelope {
+        fn receive(&mut self, from: i32, message: Message) {
+            self.now += SESSION_TIMEOUT / 10;
+            self.step(Input::Message(Envelope {
                 from,
                 session: 1,
                 number: 0,
@@ -377,104 +408,115 @@ mod tests {
             }));
         }
 
-        fn beat(&mut self, from: i32) {
-            self.hear(from, Message::Beat(Beat::default()));
+        fn heartbeat(&mut self, from: i32) {
+            self.receive(from, Message::Heartbeat(BrokerHeartbeat::default()));
         }
 
         /// Submits a command and returns its outcome.
-        fn ask(&mut self, from: i32, command: Command) -> Outcome {
+        fn request(&mut self, from: i32, command: Command) -> Outcome {
             let commands = vec![command];
-            let ask = Ask {
+            let ask = ControllerRequest {
                 number: 1,
                 commands,
             };
-            self.hear(from, Message::Ask(ask));
-            self.answered.pop().unwrap()
+            self.receive(from, Message::Request(ask));
+            self.outcomes.pop().unwrap()
         }
     }
 
-    fn presence(broker: i32) -> Presence {
-        Presence { broker, session: 1 }
+    fn presence(broker: i32) -> BrokerSession {
+        BrokerSession { broker, session: 1 }
     }
 
     #[test]
-    fn who_leaves_or_is_silent_is_fenced_until_he_says_that_he_is_there() {
+    fn a_stopped_or_expired_broker_is_fenced_until_it_heartbeats() {
         let mut world = World::new();
-        let leaves = Ask {
+        let leaves = ControllerRequest {
             number: 0,
             commands: vec![Command::Fence(presence(1))],
         };
-        world.hear(1, Message::Ask(leaves));
+        world.receive(1, Message::Request(leaves));
         for _ in 0..3 {
-            world.beat(0);
-            assert!(!world.state.is_live(1), "a controlled shutdown keeps it fenced");
+            world.heartbeat(0);
+            assert!(
+                !world.state.is_live(1),
+                "a controlled shutdown keeps it fenced"
+            );
         }
-        world.beat(1);
+        world.heartbeat(1);
         assert!(world.state.is_live(1));
         for _ in 0..12 {
-            world.beat(0);
+            world.heartbeat(0);
         }
         assert!(world.state.is_live(0) && !world.state.is_live(1));
     }
 
     #[test]
-    fn what_not_all_brokers_know_is_refused_until_they_do() {
+    fn a_command_is_refused_until_the_feature_level_allows_it() {
         let mut world = World::new();
-        let elect = || Command::Elect(Elect { topic: 7, index: 0 });
+        let elect = || Command::ElectPreferred(Elect { topic: 7, index: 0 });
         let known = world.state.version;
-        world.take(Input::Level(1));
-        let refused = world.ask(1, elect());
+        world.step(Input::Level(1));
+        let refused = world.request(1, elect());
         assert_eq!(refused.error, ErrorCode::UNSUPPORTED_VERSION);
         let words = refused.message.unwrap();
         assert!(words.contains("feature level 2"), "{words}");
         assert_eq!(world.state.version, known);
-        world.take(Input::Level(FEATURE_LEVEL));
-        let judged = world.ask(1, elect());
-        assert_eq!(judged.error, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        world.step(Input::Level(FEATURE_LEVEL));
+        let outcome = world.request(1, elect());
+        assert_eq!(outcome.error, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     }
 
     #[test]
-    fn who_is_back_leads_again_when_all_has_been_well_for_a_while() {
+    fn the_preferred_replica_leads_again_once_the_cluster_is_stable() {
         let mut world = World::new();
-        let create = Create {
+        let create = CreateTopic {
             id: 7,
             name: "t".into(),
             partitions: 1,
             replicas: 2,
-            least_in_sync: 1,
-            most_on_broker: 9,
-            ..Create::default()
+            min_isr: 1,
+            max_partitions_per_broker: 9,
+            ..CreateTopic::default()
         };
-        world.ask(0, Command::Create(create));
-        let keepers = |world: &World| world.state.topics["t"].partitions[0].clone();
-        let first = keepers(&world).leader;
-        world.ask(first, Command::Fence(presence(first)));
-        world.beat(first);
-        let other = keepers(&world);
+        world.request(0, Command::CreateTopic(create));
+        let partition_state = |world: &World| world.state.topics["t"].partitions[0].clone();
+        let first = partition_state(&world).leader;
+        world.request(first, Command::Fence(presence(first)));
+        world.heartbeat(first);
+        let other = partition_state(&world);
         assert_ne!(other.leader, first);
         // The time until the preferred replica leads again.
         let waits = |world: &mut World| {
-            let begun = world.now;
-            while keepers(world).leader != first && world.now < begun + SILENCE * 3 * CALM {
-                world.beat(0);
-                world.beat(1);
+            let started = world.now;
+            while partition_state(world).leader != first
+                && world.now < started + SESSION_TIMEOUT * 3 * STABLE_SESSION_TIMEOUTS
+            {
+                world.heartbeat(0);
+                world.heartbeat(1);
             }
-            world.now - begun
+            world.now - started
         };
-        world.take(Input::Level(FEATURE_LEVEL));
-        assert!(waits(&mut world) >= SILENCE * 3 * CALM, "it is not in the ISR");
-        let sync = Sync {
+        world.step(Input::Level(FEATURE_LEVEL));
+        assert!(
+            waits(&mut world) >= SESSION_TIMEOUT * 3 * STABLE_SESSION_TIMEOUTS,
+            "it is not in the ISR"
+        );
+        let sync = AlterIsr {
             topic: 7,
             index: 0,
             epoch: other.epoch,
-            revision: keepers(&world).revision,
-            in_sync: [(0, 1), (1, 1)].into(),
+            revision: partition_state(&world).revision,
+            isr: [(0, 1), (1, 1)].into(),
         };
-        world.ask(other.leader, Command::Sync(sync));
-        world.take(Input::Level(1));
-        assert!(waits(&mut world) >= SILENCE * 3 * CALM, "the feature level is too low");
-        world.take(Input::Level(FEATURE_LEVEL));
-        assert!(waits(&mut world) <= SILENCE * (CALM + 1));
-        assert_eq!(keepers(&world).leader, first);
+        world.request(other.leader, Command::AlterIsr(sync));
+        world.step(Input::Level(1));
+        assert!(
+            waits(&mut world) >= SESSION_TIMEOUT * 3 * STABLE_SESSION_TIMEOUTS,
+            "the feature level is too low"
+        );
+        world.step(Input::Level(FEATURE_LEVEL));
+        assert!(waits(&mut world) <= SESSION_TIMEOUT * (STABLE_SESSION_TIMEOUTS + 1));
+        assert_eq!(partition_state(&world).leader, first);
     }
 }

@@ -4,16 +4,16 @@ use bytes::Bytes;
 use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
 use quorate_store::{Read, StateError};
 
-use super::state::{Command, Outcome, State, level_of};
+use super::state::{ClusterMetadata, Command, Outcome, level_of};
 use super::wire::{decode, encode};
 
 const STATE: &[u8] = b"state";
 
 /// Applies each command of a batch independently and returns their outcomes.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Machine;
+pub struct MetadataMachine;
 
-impl Machine {
+impl MetadataMachine {
     /// Encodes a batch of commands.
     pub fn encode(commands: &Vec<Command>) -> Bytes {
         encode(commands)
@@ -23,27 +23,27 @@ impl Machine {
     ///
     /// # Errors
     /// The batch cannot be decoded. The state is unchanged.
-    pub fn run(state: &mut State, commands: Bytes) -> Result<Bytes, StateError> {
+    pub fn run(state: &mut ClusterMetadata, commands: Bytes) -> Result<Bytes, StateError> {
         let commands = decode_batch(commands)?;
         let outcomes = commands.into_iter().map(|command| state.apply(command));
         Ok(encode(&outcomes.collect::<Vec<_>>()))
     }
 
     /// Decodes the outcomes of a batch.
-    pub fn outcomes(answer: Bytes) -> Vec<Outcome> {
-        decode(answer).unwrap_or_default()
+    pub fn outcomes(response: Bytes) -> Vec<Outcome> {
+        decode(response).unwrap_or_default()
     }
 }
 
-impl StateMachine for Machine {
+impl StateMachine for MetadataMachine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         let mut state = stored(txn.get(STATE)?)?;
         let before = state.version;
-        let answer = Self::run(&mut state, command)?;
+        let response = Self::run(&mut state, command)?;
         if state.version != before {
             txn.put(STATE, encode(&state));
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
@@ -55,8 +55,8 @@ fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
     decode(bytes).map_err(|why| undecodable("the command", why))
 }
 
-fn stored(bytes: Option<Bytes>) -> Result<State, StateError> {
-    let state = bytes.map_or(Ok(State::default()), decode);
+fn stored(bytes: Option<Bytes>) -> Result<ClusterMetadata, StateError> {
+    let state = bytes.map_or(Ok(ClusterMetadata::default()), decode);
     state.map_err(|why| undecodable("the stored cluster metadata", why))
 }
 
@@ -64,7 +64,7 @@ fn stored(bytes: Option<Bytes>) -> Result<State, StateError> {
 ///
 /// # Errors
 /// The data cannot be read.
-pub fn read_state(read: &dyn Read, group: GroupId) -> Result<State, StateError> {
+pub fn read_state(read: &dyn Read, group: GroupId) -> Result<ClusterMetadata, StateError> {
     stored(read.get(&[&machine_prefix(group)[..], STATE].concat())?)
 }
 
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     fn known() -> Bytes {
-        Machine::encode(&vec![Command::Begin(State::default())])
+        MetadataMachine::encode(&vec![Command::Bootstrap(ClusterMetadata::default())])
     }
 
     #[test]
@@ -87,25 +87,26 @@ mod tests {
         let unknown_second_command = [&known[..5], &[2], &known[6..], &[99]].concat();
         let trailing_field = [&known[..], &[0]].concat();
         for unknown in [newer_format, unknown_second_command, trailing_field, vec![]] {
-            assert_stops_at_command(&Machine, &known, &unknown.into());
+            assert_stops_at_command(&MetadataMachine, &known, &unknown.into());
         }
     }
 
     #[test]
     fn undecodable_metadata_stops_the_machine() {
-        let newer = [&encode(&State::default())[..], &[0]].concat();
-        assert_stops_at_state(&Machine, &known(), STATE, newer.into());
+        let newer = [&encode(&ClusterMetadata::default())[..], &[0]].concat();
+        assert_stops_at_state(&MetadataMachine, &known(), STATE, newer.into());
     }
 
     #[test]
     fn a_command_above_the_feature_level_is_refused() {
-        let elect = Command::Elect(Elect { topic: 7, index: 0 });
-        let batch = Machine::encode(&vec![Command::Begin(State::default()), elect]);
+        let elect = Command::ElectPreferred(Elect { topic: 7, index: 0 });
+        let batch =
+            MetadataMachine::encode(&vec![Command::Bootstrap(ClusterMetadata::default()), elect]);
         let refused = Refused::TooNew {
             needed: 2,
             level: 1,
         };
-        assert_eq!(check_command(&Machine, &batch, 1), Err(refused));
-        assert_eq!(check_command(&Machine, &batch, 2), Ok(2));
+        assert_eq!(check_command(&MetadataMachine, &batch, 1), Err(refused));
+        assert_eq!(check_command(&MetadataMachine, &batch, 2), Ok(2));
     }
 }

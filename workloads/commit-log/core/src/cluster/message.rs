@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_kafka::Malformed;
+use quorate_kafka::DecodeError;
 
-use super::state::{Command, Outcome, State};
+use super::state::{ClusterMetadata, Command, Outcome};
 use super::wire::{choice, decode, encode};
 
 quorate_kafka::message! {
@@ -21,17 +21,17 @@ quorate_kafka::message! {
         /// A per-process sequence number. Reordered and duplicate messages are dropped.
         number: i64,
         /// The payload.
-        message: Message = Message::Beat(Beat::default()),
+        message: Message = Message::Heartbeat(BrokerHeartbeat::default()),
     }
 
     /// A broker's heartbeat to the controller.
-    struct Beat {
+    struct BrokerHeartbeat {
         /// The metadata version that the broker has.
         version: i64,
     }
 
     /// A request to the controller.
-    struct Ask {
+    struct ControllerRequest {
         /// The request number, echoed in the response; 0 if no response is wanted.
         number: i64,
         /// The commands to apply.
@@ -39,7 +39,7 @@ quorate_kafka::message! {
     }
 
     /// The controller's response.
-    struct Answer {
+    struct ControllerResponse {
         /// The request number.
         number: i64,
         /// One outcome per command.
@@ -47,21 +47,21 @@ quorate_kafka::message! {
     }
 
     /// Names the active controller.
-    struct Controls {
+    struct ControllerHint {
         /// The broker that hosts it, or -1 if unknown.
         broker: i32,
     }
 
     /// A follower's fetch request and progress report.
-    struct Follow {
+    struct ReplicaFetch {
         /// The request number, echoed when the leader has data; 0 for a progress report only.
         request: i64,
         /// The partitions whose position has changed since the last message.
-        positions: Vec<Position>,
+        positions: Vec<ReplicaPosition>,
     }
 
     /// A follower's position in one partition.
-    struct Position {
+    struct ReplicaPosition {
         /// The topic id.
         topic: u128,
         /// The partition index.
@@ -79,21 +79,21 @@ quorate_kafka::message! {
         /// Records below this offset are durable.
         flushed: i64,
         /// The high watermark that it knows.
-        acknowledged: i64,
+        high_watermark: i64,
         /// Its tombstone horizon: tombstones below this offset may have been removed.
-        forgotten: i64 [3..],
+        tombstone_horizon: i64 [3..],
     }
 
     /// The leader's response to a replica fetch.
-    struct Feed {
+    struct ReplicaFetchResponse {
         /// The request number; 0 if a new leader is announcing itself.
         request: i64,
         /// The data per partition.
-        pieces: Vec<Piece>,
+        partitions: Vec<PartitionData>,
     }
 
     /// The replication data for one partition.
-    struct Piece {
+    struct PartitionData {
         /// The topic id.
         topic: u128,
         /// The partition index.
@@ -103,15 +103,15 @@ quorate_kafka::message! {
         /// The leader's log start offset.
         start: i64,
         /// The high watermark. The next leader can serve reads up to it before it has established its own.
-        acknowledged: i64,
+        high_watermark: i64,
         /// What the follower must do.
-        step: Step = Step::Append(Bytes::new()),
+        action: ReplicaAction = ReplicaAction::Append(Bytes::new()),
         /// The leader's tombstone horizon.
-        forgotten: i64 [3..],
+        tombstone_horizon: i64 [3..],
     }
 
     /// The last epoch that leader and follower have in common, according to the leader.
-    struct Common {
+    struct DivergingEpoch {
         /// The epoch.
         epoch: i32,
         /// Its end offset in the leader's log.
@@ -123,38 +123,38 @@ choice! {
     /// An inter-broker message.
     enum Message {
         /// Broker to controller: a heartbeat.
-        1 Beat(Beat),
+        1 Heartbeat(BrokerHeartbeat),
         /// Broker to controller: commands.
-        2 Ask(Ask),
+        2 Request(ControllerRequest),
         /// Controller to broker: outcomes.
-        3 Answer(Answer),
+        3 Response(ControllerResponse),
         /// Any controller to broker: which controller is active.
-        4 Controls(Controls),
+        4 ControllerHint(ControllerHint),
         /// Controller to broker: the full metadata.
-        5 State(Arc<State>),
+        5 Metadata(Arc<ClusterMetadata>),
         /// Follower to leader.
-        6 Follow(Follow),
+        6 ReplicaFetch(ReplicaFetch),
         /// Leader to follower.
-        7 Feed(Feed),
+        7 ReplicaFetchResponse(ReplicaFetchResponse),
     }
 }
 
 choice! {
     /// A follower's next replication action.
-    enum Step {
+    enum ReplicaAction {
         /// Append these batches.
         1 Append(Bytes),
         /// The logs diverge: truncate to the end of the common epoch.
-        2 Cut(Common),
+        2 Truncate(DivergingEpoch),
         /// Discard the whole log and restart at this offset, the leader's log start offset.
-        3 BeginAnew(i64),
+        3 TruncateFully(i64),
     }
 }
 
 impl Message {
     /// Whether the message is addressed to the controller instead of the broker.
     pub fn is_for_controller(&self) -> bool {
-        matches!(self, Self::Beat(_) | Self::Ask(_))
+        matches!(self, Self::Heartbeat(_) | Self::Request(_))
     }
 }
 
@@ -168,7 +168,7 @@ impl Envelope {
     ///
     /// # Errors
     /// The bytes are malformed.
-    pub fn decode(bytes: Bytes) -> Result<Self, Malformed> {
+    pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         decode(bytes)
     }
 }

@@ -28,11 +28,13 @@ mod message;
 mod state;
 mod wire;
 
-pub use machine::{Machine, read_state};
+pub use machine::{MetadataMachine, read_state};
 pub use message::*;
 pub use state::{
-    Alter, Command, Create, Delete, Elect, End, Extent, FEATURE_LEVEL, Forfeit, Grow, Keepers,
-    Member, Outcome, PRODUCER_IDS, Presence, Register, Size, State, Sync, TakeProducerIds, Topic,
+    AddPartitions, AllocateProducerIds, AlterIsr, AlterTopic, BrokerRegistration, BrokerSession,
+    ClusterMetadata, Command, CreateTopic, Delete, Elect, FEATURE_LEVEL, LogEnd, Outcome,
+    PRODUCER_ID_BLOCK_SIZE, PartitionLogEnd, PartitionState, Register, ReplicaFailed, TargetSize,
+    Topic,
 };
 
 /// The controller, with its inputs and effects.

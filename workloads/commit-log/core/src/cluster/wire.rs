@@ -1,14 +1,14 @@
 //! Encoding of commands and inter-broker messages: Kafka's encoding, with a format version in front and a type tag for enums.
 
 use bytes::Bytes;
-use quorate_kafka::{Malformed, Reader, Value, Version, Writer};
+use quorate_kafka::{DecodeError, Reader, Value, Version, Writer};
 
 use crate::document;
 
 /// The format version that is written. A later field declares its first version, as in a Kafka message.
 const FORMAT: i16 = document::FORMAT as i16;
 /// Limit on the array elements in one message.
-const MOST_ELEMENTS: usize = 10_000_000;
+const MAX_ELEMENTS: usize = 10_000_000;
 
 const fn version(format: i16) -> Version {
     Version::new(format, i16::MAX)
@@ -23,11 +23,11 @@ pub fn encode(value: &impl Value) -> Bytes {
 }
 
 /// Decodes the output of [`encode`].
-pub fn decode<T: Value>(bytes: Bytes) -> Result<T, Malformed> {
-    let mut reader = Reader::new(bytes, MOST_ELEMENTS);
+pub fn decode<T: Value>(bytes: Bytes) -> Result<T, DecodeError> {
+    let mut reader = Reader::new(bytes, MAX_ELEMENTS);
     let format = i16::read(&mut reader, version(FORMAT))?;
     if !(1..=FORMAT).contains(&format) {
-        return Err(Malformed::Kind);
+        return Err(DecodeError::UnknownType);
     }
     let value = T::read(&mut reader, version(format))?;
     reader.end()?;
@@ -48,10 +48,10 @@ macro_rules! choice {
             fn read(
                 reader: &mut quorate_kafka::Reader,
                 version: quorate_kafka::Version,
-            ) -> Result<Self, quorate_kafka::Malformed> {
+            ) -> Result<Self, quorate_kafka::DecodeError> {
                 match i8::read(reader, version)? {
                     $($number => quorate_kafka::Value::read(reader, version).map(Self::$kind),)*
-                    _ => Err(quorate_kafka::Malformed::Kind),
+                    _ => Err(quorate_kafka::DecodeError::UnknownType),
                 }
             }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_kafka::apis::{JoinGroupRequest, JoinProtocol};
 
 use crate::Millis;
-use crate::clients::{Call, Ticket};
+use crate::clients::{RequestContext, Ticket};
 
 /// Estimated memory per member or protocol, excluding its strings.
 pub const OVERHEAD: usize = 256;
@@ -23,25 +23,25 @@ pub struct Member {
     /// Its supported assignors, in order of preference.
     pub protocols: Vec<JoinProtocol>,
     /// Its encoded assignment.
-    pub part: Bytes,
+    pub assignment: Bytes,
     /// The rebalance timeout.
-    pub patience: Millis,
+    pub rebalance_timeout: Millis,
     /// Its delayed JoinGroup request.
-    pub joins: Option<Call>,
+    pub pending_join: Option<RequestContext>,
     /// Its delayed SyncGroup request.
-    pub syncs: Option<Call>,
+    pub pending_sync: Option<RequestContext>,
     /// The session timeout.
-    pub session: Millis,
+    pub session_timeout: Millis,
     /// When its session expires.
-    pub gone_at: Millis,
+    pub expires_at: Millis,
 }
 
 impl Member {
     /// Applies a JoinGroup request.
     pub fn update(&mut self, request: JoinGroupRequest, now: Millis) {
-        self.session = request.session_timeout_ms.into();
-        self.patience = match request.rebalance_timeout_ms {
-            ..0 => self.session,
+        self.session_timeout = request.session_timeout_ms.into();
+        self.rebalance_timeout = match request.rebalance_timeout_ms {
+            ..0 => self.session_timeout,
             given => given.into(),
         };
         self.instance = request.instance;
@@ -50,7 +50,7 @@ impl Member {
         for JoinProtocol { metadata, .. } in &mut self.protocols {
             *metadata = Bytes::copy_from_slice(metadata);
         }
-        self.seen(now);
+        self.renew_session(now);
     }
 
     /// Estimated memory use.
@@ -58,23 +58,23 @@ impl Member {
         let protocols = self.protocols.iter();
         let protocols = protocols.map(|one| OVERHEAD + one.name.len() + one.metadata.len());
         let instance = self.instance.as_ref().map_or(0, String::len);
-        OVERHEAD + self.client.len() + instance + self.part.len() + protocols.sum::<usize>()
+        OVERHEAD + self.client.len() + instance + self.assignment.len() + protocols.sum::<usize>()
     }
 
     /// Renews the session.
-    pub fn seen(&mut self, now: Millis) {
-        self.gone_at = now + self.session;
+    pub fn renew_session(&mut self, now: Millis) {
+        self.expires_at = now + self.session_timeout;
     }
 
     /// Whether the session is valid. It does not expire while a request is delayed.
     pub fn is_alive(&self, now: Millis) -> bool {
-        self.due().is_none_or(|due| due > now)
+        self.deadline().is_none_or(|due| due > now)
     }
 
     /// When the session expires; `None` while a request is delayed.
-    pub fn due(&self) -> Option<Millis> {
-        let waits = self.joins.is_some() || self.syncs.is_some();
-        (!waits).then_some(self.gone_at)
+    pub fn deadline(&self) -> Option<Millis> {
+        let waits = self.pending_join.is_some() || self.pending_sync.is_some();
+        (!waits).then_some(self.expires_at)
     }
 
     /// Whether a join with these protocols changes nothing. A restored member has only the protocol that the group selected.
@@ -92,7 +92,7 @@ impl Member {
     }
 
     /// Whether it supports this assignor.
-    pub fn speaks(&self, protocol: &str) -> bool {
+    pub fn supports(&self, protocol: &str) -> bool {
         self.protocols.iter().any(|known| known.name == protocol)
     }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_kafka::apis::JoinProtocol;
 
 use super::member::Member;
-use super::{Group, State};
+use super::{Group, GroupState};
 use crate::Millis;
 use crate::clients::Ticket;
 
@@ -72,19 +72,19 @@ impl Group {
                     name: stored.protocol.clone(),
                     metadata: one.subscription,
                 }],
-                part: one.assignment,
-                patience: one.rebalance_timeout.into(),
-                session: one.session_timeout.into(),
-                gone_at: now + Millis::from(one.session_timeout),
+                assignment: one.assignment,
+                rebalance_timeout: one.rebalance_timeout.into(),
+                session_timeout: one.session_timeout.into(),
+                expires_at: now + Millis::from(one.session_timeout),
                 ..Member::default()
             };
             (one.id, member)
         });
         Self {
             members: members.collect(),
-            state: State::Stable,
+            state: GroupState::Stable,
             generation: stored.generation,
-            kind: stored.protocol_type,
+            protocol_type: stored.protocol_type,
             protocol: stored.protocol,
             leader: stored.leader,
             is_stored: true,
@@ -95,9 +95,9 @@ impl Group {
     /// Whether its record is out of date. Nothing is stored during a rebalance.
     pub fn needs_storing(&self) -> bool {
         match self.state {
-            State::Empty => self.is_stored,
-            State::Stable => self.is_dirty,
-            State::Joining { .. } | State::Sharing => false,
+            GroupState::Empty => self.is_stored,
+            GroupState::Stable => self.is_dirty,
+            GroupState::PreparingRebalance { .. } | GroupState::CompletingRebalance => false,
         }
     }
 
@@ -108,13 +108,13 @@ impl Group {
             instance: member.instance.clone(),
             client: member.client.clone(),
             host: member.host(&host),
-            rebalance_timeout: member.patience as i32,
-            session_timeout: member.session as i32,
+            rebalance_timeout: member.rebalance_timeout as i32,
+            session_timeout: member.session_timeout as i32,
             subscription: member.metadata(&self.protocol),
-            assignment: member.part.clone(),
+            assignment: member.assignment.clone(),
         });
         let metadata = GroupMetadata {
-            protocol_type: self.kind.clone(),
+            protocol_type: self.protocol_type.clone(),
             generation: self.generation,
             protocol: self.protocol.clone(),
             leader: self.leader.clone(),
@@ -122,11 +122,11 @@ impl Group {
             members: members.collect(),
             ..GroupMetadata::default()
         };
-        (self.state == State::Stable && metadata.is_encodable()).then_some(metadata)
+        (self.state == GroupState::Stable && metadata.is_encodable()).then_some(metadata)
     }
 
     /// Notes that the record of [`Group::metadata`] was appended.
     pub fn mark_stored(&mut self) {
-        (self.is_stored, self.is_dirty) = (self.state == State::Stable, false);
+        (self.is_stored, self.is_dirty) = (self.state == GroupState::Stable, false);
     }
 }

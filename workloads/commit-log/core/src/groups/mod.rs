@@ -7,9 +7,9 @@
 //! ```
 //! Each rebalance raises the generation. Requests with another generation are rejected.
 
+mod describe;
 mod member;
 mod metadata;
-mod told;
 
 use std::collections::BTreeMap;
 
@@ -18,29 +18,29 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use crate::Millis;
-use crate::clients::Call;
+use crate::clients::RequestContext;
 use member::{Member, OVERHEAD};
 
-pub use told::EMPTY;
+pub use describe::EMPTY;
 
 /// `group.max.session.timeout.ms`, at Kafka's default.
-const LONGEST_SESSION: i32 = 30 * 60 * 1000;
+const MAX_SESSION_TIMEOUT_MS: i32 = 30 * 60 * 1000;
 
 /// A response and the request that it completes.
 #[derive(Debug)]
 pub enum Reply {
     /// A JoinGroup response.
-    Joined(Call, JoinGroupAnswer),
+    Join(RequestContext, JoinGroupResponse),
     /// A SyncGroup response.
-    Shared(Call, SyncGroupAnswer),
+    Sync(RequestContext, SyncGroupResponse),
 }
 
 impl Reply {
     /// Replaces the response by an error.
     pub fn failed(self, error: ErrorCode) -> Self {
         match self {
-            Self::Joined(call, _) => refused(call, error),
-            Self::Shared(call, _) => Self::Shared(call, refusal(error)),
+            Self::Join(call, _) => join_error(call, error),
+            Self::Sync(call, _) => Self::Sync(call, sync_error(error)),
         }
     }
 }
@@ -49,19 +49,19 @@ impl Reply {
 pub type Replies = Vec<Reply>;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum State {
+enum GroupState {
     /// The group has no members.
     #[default]
     Empty,
     /// Waiting for members to join or rejoin.
-    Joining {
+    PreparingRebalance {
         /// Dynamic members that have not rejoined by then are removed.
         until: Millis,
         /// Whether this is the initial rebalance, which always waits for the full delay.
-        is_first: bool,
+        is_initial: bool,
     },
     /// Waiting for the leader's assignments.
-    Sharing,
+    CompletingRebalance,
     /// Every member has its assignment.
     Stable,
 }
@@ -69,16 +69,16 @@ enum State {
 /// A consumer group.
 #[derive(Debug, Default)]
 pub struct Group {
-    state: State,
+    state: GroupState,
     generation: i32,
     /// The protocol type.
-    kind: String,
+    protocol_type: String,
     /// The selected assignor.
     protocol: String,
     leader: String,
     members: BTreeMap<String, Member>,
     /// Member ids sent with `MEMBER_ID_REQUIRED` whose clients have not rejoined yet, with their deadlines.
-    promised: BTreeMap<String, Millis>,
+    pending_members: BTreeMap<String, Millis>,
     /// Whether the offsets topic has a metadata record of this group.
     is_stored: bool,
     /// Whether the generation or a member id has changed since that record.
@@ -88,21 +88,24 @@ pub struct Group {
 impl Group {
     /// Whether it has neither members nor pending members.
     pub fn is_empty(&self) -> bool {
-        self.members.is_empty() && self.promised.is_empty()
+        self.members.is_empty() && self.pending_members.is_empty()
     }
 
     /// Estimated memory use.
     pub fn bytes(&self) -> usize {
         let members = self.members.iter();
         let members = members.map(|(name, member)| name.len() + member.bytes());
-        let promised = self.promised.keys().map(|name| OVERHEAD + name.len());
-        self.kind.len() + members.chain(promised).sum::<usize>()
+        let promised = self
+            .pending_members
+            .keys()
+            .map(|name| OVERHEAD + name.len());
+        self.protocol_type.len() + members.chain(promised).sum::<usize>()
     }
 
     /// Handles JoinGroup. A new member gets the id `name`. The initial rebalance waits `delay` for more members.
     pub fn join(
         &mut self,
-        call: &Call,
+        call: &RequestContext,
         request: JoinGroupRequest,
         name: String,
         delay: Millis,
@@ -111,13 +114,13 @@ impl Group {
         match self.admit(call, &request, name, now) {
             Ok(member) => self.joined(call, member, request, delay, now),
             Err((error, member)) => {
-                let answer = JoinGroupAnswer {
+                let response = JoinGroupResponse {
                     error,
                     protocol: Some(String::new()),
                     member,
-                    ..JoinGroupAnswer::default()
+                    ..JoinGroupResponse::default()
                 };
-                vec![Reply::Joined(call.clone(), answer)]
+                vec![Reply::Join(call.clone(), response)]
             }
         }
     }
@@ -125,29 +128,30 @@ impl Group {
     /// Validates a join and returns the member id. An error carries the id for the response.
     fn admit(
         &mut self,
-        call: &Call,
+        call: &RequestContext,
         request: &JoinGroupRequest,
         name: String,
         now: Millis,
     ) -> Result<String, (ErrorCode, String)> {
         let refuse = |error| Err((error, request.member.clone()));
-        if !(1..=LONGEST_SESSION).contains(&request.session_timeout_ms) {
+        if !(1..=MAX_SESSION_TIMEOUT_MS).contains(&request.session_timeout_ms) {
             return refuse(ErrorCode::INVALID_SESSION_TIMEOUT);
         }
-        let is_alone = self.members.keys().all(|member| *member == request.member);
+        let is_only = self.members.keys().all(|member| *member == request.member);
         let speaks = |protocol: &JoinProtocol| {
             self.members
                 .values()
-                .all(|member| member.speaks(&protocol.name))
+                .all(|member| member.supports(&protocol.name))
         };
-        let fits = is_alone || request.kind == self.kind && request.protocols.iter().any(speaks);
+        let fits = is_only
+            || request.protocol_type == self.protocol_type && request.protocols.iter().any(speaks);
         if request.protocols.is_empty() || !fits {
             return refuse(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
         let known = request
             .instance
             .as_ref()
-            .and_then(|instance| self.named(instance));
+            .and_then(|instance| self.static_member_id(instance));
         match (request.member.as_str(), known) {
             // A static member has restarted: the new id replaces and fences the old one.
             ("", Some(old)) => {
@@ -162,13 +166,13 @@ impl Group {
             }
             ("", None) if call.version >= 4 && request.instance.is_none() => {
                 let until = now + Millis::from(request.session_timeout_ms);
-                self.promised.insert(name.clone(), until);
+                self.pending_members.insert(name.clone(), until);
                 Err((ErrorCode::MEMBER_ID_REQUIRED, name))
             }
             ("", None) => Ok(name),
             (member, Some(known)) if member != known => refuse(ErrorCode::FENCED_INSTANCE_ID),
             (member, _) => {
-                let is_promised = self.promised.remove(member).is_some();
+                let is_promised = self.pending_members.remove(member).is_some();
                 match is_promised || self.members.contains_key(member) {
                     true => Ok(member.to_owned()),
                     false => refuse(ErrorCode::UNKNOWN_MEMBER_ID),
@@ -179,7 +183,7 @@ impl Group {
 
     fn joined(
         &mut self,
-        call: &Call,
+        call: &RequestContext,
         name: String,
         request: JoinGroupRequest,
         delay: Millis,
@@ -190,173 +194,195 @@ impl Group {
         let instance = known.and_then(|member| member.instance.as_ref());
         // In a stable group only the leader's rejoin triggers a rebalance. A restarted static member does not.
         let is_settled = match self.state {
-            State::Stable => self.leader != name || instance.is_some() && request.member.is_empty(),
-            State::Sharing => true,
-            State::Empty | State::Joining { .. } => false,
+            GroupState::Stable => {
+                self.leader != name || instance.is_some() && request.member.is_empty()
+            }
+            GroupState::CompletingRebalance => true,
+            GroupState::Empty | GroupState::PreparingRebalance { .. } => false,
         };
-        self.kind.clone_from(&request.kind);
+        self.protocol_type.clone_from(&request.protocol_type);
         let member = self.members.entry(name.clone()).or_default();
         member.update(request, now);
         member.client.clone_from(&call.client);
         member.caller = Some(call.ticket);
         if is_unchanged && is_settled {
-            let answer = self.answer(&name);
-            return vec![Reply::Joined(call.clone(), answer)];
+            let response = self.join_response(&name);
+            return vec![Reply::Join(call.clone(), response)];
         }
-        let old = member.joins.replace(call.clone());
+        let old = member.pending_join.replace(call.clone());
         let mut replies: Replies = old.into_iter().map(superseded).collect();
-        if !matches!(self.state, State::Joining { .. }) {
-            replies.extend(self.begin_anew(delay, now));
+        if !matches!(self.state, GroupState::PreparingRebalance { .. }) {
+            replies.extend(self.prepare_rebalance(delay, now));
         }
-        replies.extend(self.complete(now));
+        replies.extend(self.try_complete_join(now));
         replies
     }
 
-    fn begin_anew(&mut self, delay: Millis, now: Millis) -> Replies {
-        let is_first = self.state == State::Empty;
-        let patience = self.members.values().map(|member| member.patience).max();
-        let patience = if is_first {
+    fn prepare_rebalance(&mut self, delay: Millis, now: Millis) -> Replies {
+        let is_first = self.state == GroupState::Empty;
+        let timeout = self
+            .members
+            .values()
+            .map(|member| member.rebalance_timeout)
+            .max();
+        let timeout = if is_first {
             delay
         } else {
-            patience.unwrap_or(0)
+            timeout.unwrap_or(0)
         };
-        self.state = State::Joining {
-            until: now + patience,
-            is_first,
+        self.state = GroupState::PreparingRebalance {
+            until: now + timeout,
+            is_initial: is_first,
         };
         let waiting = self
             .members
             .values_mut()
-            .filter_map(|member| member.syncs.take());
+            .filter_map(|member| member.pending_sync.take());
         let refused =
-            waiting.map(|call| Reply::Shared(call, refusal(ErrorCode::REBALANCE_IN_PROGRESS)));
+            waiting.map(|call| Reply::Sync(call, sync_error(ErrorCode::REBALANCE_IN_PROGRESS)));
         refused.collect()
     }
 
     /// Starts the next generation once all members have rejoined or the rebalance timeout has passed.
-    fn complete(&mut self, now: Millis) -> Replies {
-        let State::Joining { until, is_first } = self.state else {
+    fn try_complete_join(&mut self, now: Millis) -> Replies {
+        let GroupState::PreparingRebalance {
+            until,
+            is_initial: is_first,
+        } = self.state
+        else {
             return Replies::new();
         };
-        let are_all =
-            self.promised.is_empty() && self.members.values().all(|member| member.joins.is_some());
+        let are_all = self.pending_members.is_empty()
+            && self
+                .members
+                .values()
+                .all(|member| member.pending_join.is_some());
         if until > now && (is_first || !are_all) {
             return Replies::new();
         }
         // Static members stay even if they did not rejoin.
         self.members
-            .retain(|_, member| member.joins.is_some() || member.instance.is_some());
+            .retain(|_, member| member.pending_join.is_some() || member.instance.is_some());
         self.generation = self.generation.checked_add(1).unwrap_or(1);
         self.is_dirty = true;
         let Some(first) = self
             .members
             .iter()
-            .find(|(_, member)| member.joins.is_some())
+            .find(|(_, member)| member.pending_join.is_some())
         else {
             self.state = if self.members.is_empty() {
-                State::Empty
+                GroupState::Empty
             } else {
-                State::Stable
+                GroupState::Stable
             };
             return Replies::new();
         };
         let leads = self
             .members
             .get(&self.leader)
-            .is_some_and(|leader| leader.joins.is_some());
+            .is_some_and(|leader| leader.pending_join.is_some());
         if !leads {
             self.leader = first.0.clone();
         }
-        self.protocol = self.elect();
-        self.state = State::Sharing;
+        self.protocol = self.select_protocol();
+        self.state = GroupState::CompletingRebalance;
         let names: Vec<_> = self.members.keys().cloned().collect();
         let mut replies = Replies::new();
         for name in names {
-            let answer = self.answer(&name);
+            let response = self.join_response(&name);
             if let Some(member) = self.members.get_mut(&name) {
-                member.seen(now);
-                let call = member.joins.take();
-                replies.extend(call.map(|call| Reply::Joined(call, answer)));
+                member.renew_session(now);
+                let call = member.pending_join.take();
+                replies.extend(call.map(|call| Reply::Join(call, response)));
             }
         }
         replies
     }
 
     /// Selects the assignor by vote, among those that all members support.
-    fn elect(&self) -> String {
+    fn select_protocol(&self) -> String {
         let mut votes = BTreeMap::<&str, usize>::new();
         for member in self.members.values() {
             let mut known = member
                 .protocols
                 .iter()
                 .map(|protocol| protocol.name.as_str());
-            let best = known.find(|name| self.members.values().all(|member| member.speaks(name)));
+            let best = known.find(|name| self.members.values().all(|member| member.supports(name)));
             *votes.entry(best.unwrap_or_default()).or_default() += 1;
         }
-        let most = votes.into_iter().max_by_key(|(_, votes)| *votes);
-        most.map_or_else(String::new, |(name, _)| name.to_owned())
+        let max = votes.into_iter().max_by_key(|(_, votes)| *votes);
+        max.map_or_else(String::new, |(name, _)| name.to_owned())
     }
 
-    fn answer(&self, name: &str) -> JoinGroupAnswer {
+    fn join_response(&self, name: &str) -> JoinGroupResponse {
         let members = self.members.iter().filter(|_| name == self.leader);
         let members = members.map(|(name, member)| JoinedMember {
             member: name.clone(),
             instance: member.instance.clone(),
             metadata: member.metadata(&self.protocol),
         });
-        JoinGroupAnswer {
+        JoinGroupResponse {
             generation: self.generation,
-            kind: Some(self.kind.clone()),
+            protocol_type: Some(self.protocol_type.clone()),
             protocol: Some(self.protocol.clone()),
             leader: self.leader.clone(),
-            skip_assignment: self.state == State::Stable && name == self.leader,
+            skip_assignment: self.state == GroupState::Stable && name == self.leader,
             member: name.to_owned(),
             members: members.collect(),
-            ..JoinGroupAnswer::default()
+            ..JoinGroupResponse::default()
         }
     }
 
     /// Handles SyncGroup. The leader's request carries all assignments.
-    pub fn sync(&mut self, call: &Call, request: SyncGroupRequest, now: Millis) -> Replies {
+    pub fn sync(
+        &mut self,
+        call: &RequestContext,
+        request: SyncGroupRequest,
+        now: Millis,
+    ) -> Replies {
         let SyncGroupRequest {
             generation,
             member,
             instance,
             ..
         } = &request;
-        if let Err(error) = self.check(*generation, member, instance.as_deref(), now) {
-            return vec![Reply::Shared(call.clone(), refusal(error))];
+        if let Err(error) = self.validate_member(*generation, member, instance.as_deref(), now) {
+            return vec![Reply::Sync(call.clone(), sync_error(error))];
         }
-        if matches!(self.state, State::Joining { .. }) {
-            let answer = refusal(ErrorCode::REBALANCE_IN_PROGRESS);
-            return vec![Reply::Shared(call.clone(), answer)];
+        if matches!(self.state, GroupState::PreparingRebalance { .. }) {
+            let response = sync_error(ErrorCode::REBALANCE_IN_PROGRESS);
+            return vec![Reply::Sync(call.clone(), response)];
         }
         if let Some(member) = self.members.get_mut(member) {
-            member.syncs = Some(call.clone());
+            member.pending_sync = Some(call.clone());
         }
-        if self.state == State::Sharing {
+        if self.state == GroupState::CompletingRebalance {
             if *member != self.leader {
                 return Replies::new();
             }
-            self.state = State::Stable;
+            self.state = GroupState::Stable;
             self.members
                 .values_mut()
-                .for_each(|member| member.part.clear());
-            for Assignment { member, part } in request.assignments {
+                .for_each(|member| member.assignment.clear());
+            for Assignment {
+                member,
+                assignment: part,
+            } in request.assignments
+            {
                 if let Some(member) = self.members.get_mut(&member) {
-                    member.part = Bytes::copy_from_slice(&part);
+                    member.assignment = Bytes::copy_from_slice(&part);
                 }
             }
         }
-        let (kind, protocol) = (&self.kind, &self.protocol);
+        let (kind, protocol) = (&self.protocol_type, &self.protocol);
         let waiting = self.members.values_mut().filter_map(|member| {
-            let answer = SyncGroupAnswer {
-                kind: Some(kind.clone()),
+            let response = SyncGroupResponse {
+                protocol_type: Some(kind.clone()),
                 protocol: Some(protocol.clone()),
-                part: member.part.clone(),
-                ..SyncGroupAnswer::default()
+                assignment: member.assignment.clone(),
+                ..SyncGroupResponse::default()
             };
-            Some(Reply::Shared(member.syncs.take()?, answer))
+            Some(Reply::Sync(member.pending_sync.take()?, response))
         });
         waiting.collect()
     }
@@ -370,11 +396,11 @@ impl Group {
             ..
         } = request;
         match (
-            self.check(*generation, member, instance.as_deref(), now),
+            self.validate_member(*generation, member, instance.as_deref(), now),
             self.state,
         ) {
             (Err(error), _) => error,
-            (Ok(()), State::Joining { .. }) => ErrorCode::REBALANCE_IN_PROGRESS,
+            (Ok(()), GroupState::PreparingRebalance { .. }) => ErrorCode::REBALANCE_IN_PROGRESS,
             (Ok(()), _) => ErrorCode::NONE,
         }
     }
@@ -386,16 +412,16 @@ impl Group {
         instance: Option<&str>,
         now: Millis,
     ) -> Result<Replies, ErrorCode> {
-        let known = instance.and_then(|instance| self.named(instance));
+        let known = instance.and_then(|instance| self.static_member_id(instance));
         let name = match known {
             Some(known) if member.is_empty() || member == known => known,
             Some(_) => return Err(ErrorCode::FENCED_INSTANCE_ID),
             None => member.to_owned(),
         };
-        let is_promised = self.promised.remove(&name).is_some();
+        let is_promised = self.pending_members.remove(&name).is_some();
         match self.members.remove(&name) {
-            Some(_) => Ok(self.shrunk(now)),
-            None if is_promised => Ok(self.complete(now)),
+            Some(_) => Ok(self.on_member_removed(now)),
+            None if is_promised => Ok(self.try_complete_join(now)),
             None => Err(ErrorCode::UNKNOWN_MEMBER_ID),
         }
     }
@@ -411,19 +437,21 @@ impl Group {
         if generation < 0 && self.members.is_empty() {
             return Ok(());
         }
-        self.check(generation, member, instance, now)?;
+        self.validate_member(generation, member, instance, now)?;
         match self.state {
-            State::Sharing => Err(ErrorCode::REBALANCE_IN_PROGRESS),
+            GroupState::CompletingRebalance => Err(ErrorCode::REBALANCE_IN_PROGRESS),
             _ => Ok(()),
         }
     }
 
     /// Unloads the group: delayed requests fail with `NOT_COORDINATOR`.
-    pub fn end(self) -> Replies {
+    pub fn unload(self) -> Replies {
         let error = ErrorCode::NOT_COORDINATOR;
         let waiting = self.members.into_values().flat_map(|member| {
-            let joins = member.joins.map(|call| refused(call, error));
-            let syncs = member.syncs.map(|call| Reply::Shared(call, refusal(error)));
+            let joins = member.pending_join.map(|call| join_error(call, error));
+            let syncs = member
+                .pending_sync
+                .map(|call| Reply::Sync(call, sync_error(error)));
             joins.into_iter().chain(syncs)
         });
         waiting.collect()
@@ -431,48 +459,51 @@ impl Group {
 
     /// Expires sessions, pending members and the rebalance timeout.
     pub fn tick(&mut self, now: Millis) -> Replies {
-        self.promised.retain(|_, until| *until > now);
+        self.pending_members.retain(|_, until| *until > now);
         let before = self.members.len();
         self.members.retain(|_, member| member.is_alive(now));
         match self.members.len() < before {
-            true => self.shrunk(now),
-            false => self.complete(now),
+            true => self.on_member_removed(now),
+            false => self.try_complete_join(now),
         }
     }
 
     /// When to call [`Group::tick`].
-    pub fn due(&self) -> Option<Millis> {
+    pub fn deadline(&self) -> Option<Millis> {
         let joining = match self.state {
-            State::Joining { until, .. } => Some(until),
+            GroupState::PreparingRebalance { until, .. } => Some(until),
             _ => None,
         };
-        let members = self.members.values().filter_map(Member::due);
+        let members = self.members.values().filter_map(Member::deadline);
         members
-            .chain(self.promised.values().copied())
+            .chain(self.pending_members.values().copied())
             .chain(joining)
             .min()
     }
 
     /// Rebalances after a member was removed.
-    fn shrunk(&mut self, now: Millis) -> Replies {
+    fn on_member_removed(&mut self, now: Millis) -> Replies {
         let mut replies = Replies::new();
         if self.members.is_empty() {
-            self.state = State::Empty;
-        } else if matches!(self.state, State::Stable | State::Sharing) {
-            replies = self.begin_anew(0, now);
+            self.state = GroupState::Empty;
+        } else if matches!(
+            self.state,
+            GroupState::Stable | GroupState::CompletingRebalance
+        ) {
+            replies = self.prepare_rebalance(0, now);
         }
-        replies.extend(self.complete(now));
+        replies.extend(self.try_complete_join(now));
         replies
     }
 
-    fn check(
+    fn validate_member(
         &mut self,
         generation: i32,
         member: &str,
         instance: Option<&str>,
         now: Millis,
     ) -> Result<(), ErrorCode> {
-        let known = instance.and_then(|instance| self.named(instance));
+        let known = instance.and_then(|instance| self.static_member_id(instance));
         if known.is_some_and(|known| known != member) {
             return Err(ErrorCode::FENCED_INSTANCE_ID);
         }
@@ -483,12 +514,12 @@ impl Group {
         if generation != self.generation {
             return Err(ErrorCode::ILLEGAL_GENERATION);
         }
-        found.seen(now);
+        found.renew_session(now);
         Ok(())
     }
 
     /// The member id of a static member.
-    fn named(&self, instance: &str) -> Option<String> {
+    fn static_member_id(&self, instance: &str) -> Option<String> {
         let mut members = self.members.iter();
         let found = members.find(|(_, member)| member.instance.as_deref() == Some(instance));
         found.map(|(name, _)| name.clone())
@@ -496,22 +527,22 @@ impl Group {
 }
 
 /// The response to a JoinGroup that a newer one has replaced.
-fn superseded(call: Call) -> Reply {
-    refused(call, ErrorCode::REBALANCE_IN_PROGRESS)
+fn superseded(call: RequestContext) -> Reply {
+    join_error(call, ErrorCode::REBALANCE_IN_PROGRESS)
 }
 
-fn refused(call: Call, error: ErrorCode) -> Reply {
-    let answer = JoinGroupAnswer {
+fn join_error(call: RequestContext, error: ErrorCode) -> Reply {
+    let response = JoinGroupResponse {
         error,
         protocol: Some(String::new()),
-        ..JoinGroupAnswer::default()
+        ..JoinGroupResponse::default()
     };
-    Reply::Joined(call, answer)
+    Reply::Join(call, response)
 }
 
-fn refusal(error: ErrorCode) -> SyncGroupAnswer {
-    SyncGroupAnswer {
+fn sync_error(error: ErrorCode) -> SyncGroupResponse {
+    SyncGroupResponse {
         error,
-        ..SyncGroupAnswer::default()
+        ..SyncGroupResponse::default()
     }
 }

@@ -17,7 +17,7 @@ quorate_kafka::message! {
         /// The cleaner checkpoint: the log is compacted below this offset.
         cleaned: i64 [3..],
         /// Tombstones below this offset may have been removed.
-        forgotten: i64 [3..],
+        tombstone_horizon: i64 [3..],
     }
 }
 

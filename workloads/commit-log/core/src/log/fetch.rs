@@ -5,11 +5,11 @@
 //! The response stays one contiguous range of offsets.
 
 use bytes::Bytes;
-use quorate_kafka::{Batch, BatchHead};
+use quorate_kafka::{Batch, BatchHeader};
 use quorate_store::LogError;
 
 use super::Log;
-use super::index::EVERY;
+use super::index::INDEX_INTERVAL_BYTES;
 use crate::Offset;
 
 /// A fetch that has found records opens at most this many segments.
@@ -35,7 +35,7 @@ struct Response {
     parts: Vec<Bytes>,
     bytes: usize,
     /// The pending run of batches without records.
-    gap: Option<BatchHead>,
+    gap: Option<BatchHeader>,
     has_records: bool,
 }
 
@@ -65,7 +65,7 @@ impl Log {
             let mut size = max_bytes.saturating_sub(response.bytes);
             // A long run of empty batches must not be read in tiny steps.
             if response.gap.is_some() && !response.has_records {
-                size = size.max(EVERY as usize);
+                size = size.max(INDEX_INTERVAL_BYTES as usize);
             }
             let chunk = self.read(response.next, limit, size, response.needs_record())?;
             if chunk.is_empty() || !response.extend(&chunk) || response.next >= limit {
@@ -97,45 +97,45 @@ impl Response {
     fn extend(&mut self, chunk: &Bytes) -> bool {
         // Batches in `start..end` are passed on unchanged, without a copy.
         let (mut start, mut end) = (0, 0);
-        while let Ok(head) = BatchHead::read(&chunk[end..]) {
-            let bytes = &chunk[end..end + head.length];
-            if has_record_from(&Batch { head, bytes }, self.next) {
-                if self.bytes + head.length > self.max_bytes && !self.needs_record() {
+        while let Ok(header) = BatchHeader::read(&chunk[end..]) {
+            let bytes = &chunk[end..end + header.length];
+            if has_record_from(&Batch { header, bytes }, self.next) {
+                if self.bytes + header.length > self.max_bytes && !self.needs_record() {
                     break;
                 }
                 self.close_gap();
-                self.bytes += head.length;
+                self.bytes += header.length;
                 self.has_records = true;
             } else {
                 self.push(chunk.slice(start..end));
-                self.widen_gap(head);
-                start = end + head.length;
+                self.widen_gap(header);
+                start = end + header.length;
             }
-            end += head.length;
-            self.next = head.last_offset() + 1;
+            end += header.length;
+            self.next = header.last_offset() + 1;
         }
         self.push(chunk.slice(start..end));
         end == chunk.len()
     }
 
-    fn widen_gap(&mut self, head: BatchHead) {
-        let last = head.last_offset();
+    fn widen_gap(&mut self, header: BatchHeader) {
+        let last = header.last_offset();
         // The offset delta of a batch has 32 bits.
-        let joins = |gap: &BatchHead| last - gap.base_offset <= i32::MAX.into();
+        let joins = |gap: &BatchHeader| last - gap.base_offset <= i32::MAX.into();
         let base = match self.gap.filter(joins) {
             Some(gap) => gap.base_offset,
             None => {
                 self.close_gap();
-                self.bytes += BatchHead::BYTES;
-                head.base_offset.max(self.next)
+                self.bytes += BatchHeader::BYTES;
+                header.base_offset.max(self.next)
             }
         };
-        self.gap = Some(head.at(base, head.leader_epoch).up_to(last));
+        self.gap = Some(header.at(base, header.leader_epoch).spanning_to(last));
     }
 
     fn close_gap(&mut self) {
         if let Some(gap) = self.gap.take() {
-            self.push(gap.hollow().into());
+            self.push(gap.empty_batch().into());
         }
     }
 
@@ -148,12 +148,12 @@ impl Response {
 
 /// Compaction keeps the offset range of a batch, so its last offsets may have no records. It never compresses what it rewrites.
 fn has_record_from(batch: &Batch<'_>, from: Offset) -> bool {
-    let head = &batch.head;
-    if head.count == 0 {
+    let header = &batch.header;
+    if header.count == 0 {
         return false;
     }
-    let is_complete = head.count > head.last_delta || head.is_compressed();
+    let is_complete = header.count > header.last_offset_delta || header.is_compressed();
     is_complete
-        || from <= head.base_offset
+        || from <= header.base_offset
         || batch.records().flatten().any(|one| one.offset >= from)
 }

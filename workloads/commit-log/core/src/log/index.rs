@@ -1,58 +1,61 @@
 //! A segment's sparse offset and time index, with one entry per [`INDEX_INTERVAL_BYTES`].
 
-use quorate_kafka::BatchHead;
+use quorate_kafka::BatchHeader;
 
 use crate::{Millis, Offset};
 
 /// The distance between index entries.
-pub const EVERY: u64 = 64 << 10;
+pub const INDEX_INTERVAL_BYTES: u64 = 64 << 10;
 
 quorate_kafka::message! {
     /// An index entry, which points to a batch.
-    struct Mark {
+    struct IndexEntry {
         /// The offset of its first record.
         offset: i64,
         /// Its byte position in the segment.
         position: i64,
         /// The largest timestamp before it in the segment.
-        newest_before: i64,
+        max_timestamp_before: i64,
     }
 
     /// The index of a segment. The first entry points to the first batch.
     struct Index {
         /// The entries, in offset order.
-        marks: Vec<Mark>,
+        entries: Vec<IndexEntry>,
         /// The largest timestamp in the segment.
-        newest: i64 = i64::MIN,
+        max_timestamp: i64 = i64::MIN,
     }
 }
 
 impl Index {
     /// Indexes the batch that was appended at `position`.
-    pub fn learn(&mut self, position: u64, head: &BatchHead) {
-        let due = self.marks.last().map(|mark| mark.position as u64 + EVERY);
+    pub fn append(&mut self, position: u64, header: &BatchHeader) {
+        let due = self
+            .entries
+            .last()
+            .map(|mark| mark.position as u64 + INDEX_INTERVAL_BYTES);
         if due.is_none_or(|due| position >= due) {
-            self.marks.push(Mark {
-                offset: head.base_offset,
+            self.entries.push(IndexEntry {
+                offset: header.base_offset,
                 position: position as i64,
-                newest_before: self.newest,
+                max_timestamp_before: self.max_timestamp,
             });
         }
-        self.newest = self.newest.max(head.newest_timestamp);
+        self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
     }
 
     /// The last entry at or before `offset`. The offset's batch starts less than [`INDEX_INTERVAL_BYTES`] after it.
-    pub fn before(&self, offset: Offset) -> Option<&Mark> {
+    pub fn before(&self, offset: Offset) -> Option<&IndexEntry> {
         self.last(|mark| mark.offset <= offset)
     }
 
     /// The last entry before which all records are older than `time`.
-    pub fn before_time(&self, time: Millis) -> Option<&Mark> {
-        self.last(|mark| mark.newest_before < time)
+    pub fn before_time(&self, time: Millis) -> Option<&IndexEntry> {
+        self.last(|mark| mark.max_timestamp_before < time)
     }
 
-    fn last(&self, is_before: impl Fn(&Mark) -> bool) -> Option<&Mark> {
-        let after = self.marks.partition_point(is_before);
-        self.marks.get(after.checked_sub(1)?)
+    fn last(&self, is_before: impl Fn(&IndexEntry) -> bool) -> Option<&IndexEntry> {
+        let after = self.entries.partition_point(is_before);
+        self.entries.get(after.checked_sub(1)?)
     }
 }

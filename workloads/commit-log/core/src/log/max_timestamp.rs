@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use quorate_kafka::Batch;
 use quorate_store::{File, LogError};
 
-use super::{Log, MOST_UNPACKED, corrupt, segment};
+use super::{Log, MAX_DECOMPRESSED_BYTES, corrupt, segment};
 use crate::{Millis, Offset};
 
 impl Log {
@@ -18,16 +18,16 @@ impl Log {
     pub fn max_timestamp(&self, limit: Offset) -> Result<Option<Millis>, LogError> {
         let mut max = -1;
         let mut segments: Vec<_> = self.segments().collect();
-        segments.sort_by_key(|segment| std::cmp::Reverse(segment.index.newest));
+        segments.sort_by_key(|segment| std::cmp::Reverse(segment.index.max_timestamp));
         for segment in segments {
             // Index blocks from last to first, until nothing before `end` can be larger.
-            let (mut end, mut bound) = (segment.bytes, segment.index.newest);
-            for mark in segment.index.marks.iter().rev() {
+            let (mut end, mut bound) = (segment.bytes, segment.index.max_timestamp);
+            for mark in segment.index.entries.iter().rev() {
                 if bound <= max {
                     break;
                 }
                 let block = mark.position as u64..end;
-                (end, bound) = (block.start, mark.newest_before);
+                (end, bound) = (block.start, mark.max_timestamp_before);
                 if mark.offset >= limit {
                     continue;
                 }
@@ -50,18 +50,18 @@ impl Log {
 
     /// Raises `max` to the largest timestamp of the readable records in a batch.
     fn max_in(&self, batch: &Batch<'_>, limit: Offset, mut max: Millis) -> Millis {
-        let head = &batch.head;
-        if head.newest_timestamp <= max
-            || head.last_offset() < self.start
-            || head.base_offset >= limit
+        let header = &batch.header;
+        if header.max_timestamp <= max
+            || header.last_offset() < self.start
+            || header.base_offset >= limit
         {
             return max;
         }
-        let is_read = batch.each(MOST_UNPACKED, |record, _| {
+        let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
             if (self.start..limit).contains(&record.offset) {
-                max = max.max(record.timestamp.min(head.newest_timestamp));
+                max = max.max(record.timestamp.min(header.max_timestamp));
             }
         });
-        if is_read { max } else { head.newest_timestamp }
+        if is_read { max } else { header.max_timestamp }
     }
 }

@@ -17,8 +17,7 @@
 //! The batch checksum excludes the offset and leader epoch. Every read validates them against the adjacent batches.
 
 mod bounds;
-mod clean;
-mod cut;
+mod cleaner;
 mod epochs;
 mod fetch;
 mod index;
@@ -26,36 +25,37 @@ mod max_timestamp;
 mod producers;
 mod read;
 mod recover;
-mod retain;
+mod recovery_point;
+mod retention;
 mod scrub;
 mod segment;
 mod tail;
 #[cfg(test)]
 mod tests;
-mod witness;
+mod truncate;
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_kafka::{Batch, BatchHead, ErrorCode};
+use quorate_kafka::{Batch, BatchHeader, ErrorCode};
 use quorate_store::{Disk, File, LogError, Position};
 
 use crate::{Millis, Offset};
 use bounds::Bounds;
+use recovery_point::RecoveryPoint;
 use segment::Segment;
 use tail::Tail;
-use witness::Witness;
 
-pub use clean::{Clean, Compaction, MOST_UNPACKED};
+pub use cleaner::{CleanJob, Compaction, MAX_DECOMPRESSED_BYTES};
 pub use fetch::Fetched;
-pub use read::Found;
-pub use retain::Retention;
+pub use read::TimestampAndOffset;
+pub use retention::Retention;
 pub use scrub::Scrub;
 
 /// A smaller batch is copied to patch its header. For a larger one, two writes cost less.
-const SMALL: usize = 4 << 10;
+const COPY_THRESHOLD_BYTES: usize = 4 << 10;
 
 /// A partition's log and its writer.
 pub struct Log {
@@ -65,7 +65,7 @@ pub struct Log {
     /// The log start offset.
     start: Offset,
     /// The closed segments, oldest first.
-    finished: VecDeque<Segment>,
+    closed: VecDeque<Segment>,
     tail: Tail,
     /// The active segment.
     file: Box<dyn File>,
@@ -76,28 +76,28 @@ pub struct Log {
     /// The base offset and byte length of the flushed part of a segment.
     flushed_bytes: (Offset, u64),
     /// The durable recovery point. Damage below it is never taken for a torn tail, even after a power loss.
-    vouched: Offset,
-    witness: Witness,
+    checkpointed: Offset,
+    recovery_point: RecoveryPoint,
     /// The cleaner checkpoint; see [`Bounds`].
     cleaned: Offset,
     /// The tombstone horizon; see [`Bounds`].
-    forgotten: Offset,
+    tombstone_horizon: Offset,
     /// A segment roll failed because the disk was full, and must be retried before the next append.
-    is_finished: bool,
+    needs_roll: bool,
     has_failed: bool,
     /// Identifies this opening of the log. A [`Flush`] that started before a truncation is ignored.
-    life: Arc<()>,
+    generation: Arc<()>,
 }
 
 /// An fsync job for the records that were appended when it started.
 pub struct Flush {
-    life: Arc<()>,
+    generation: Arc<()>,
     file: Box<dyn File>,
     segment: Offset,
     bytes: u64,
     end: Offset,
     /// Set if the flush also checkpoints the recovery point.
-    witness: Option<Witness>,
+    recovery_point: Option<RecoveryPoint>,
 }
 
 impl Flush {
@@ -107,16 +107,16 @@ impl Flush {
     /// The sync failed, and the file's contents are unknown.
     pub fn run(&mut self) -> io::Result<()> {
         self.file.sync()?;
-        let Some(witness) = &self.witness else {
+        let Some(recovery_point) = &self.recovery_point else {
             return Ok(());
         };
-        match witness.vouch(position(self.segment, self.bytes)) {
+        match recovery_point.checkpoint(position(self.segment, self.bytes)) {
             // A later flush checkpoints once the disk has space.
             Err(error) if is_full(&error) => {
-                self.witness = None;
+                self.recovery_point = None;
                 Ok(())
             }
-            vouched => vouched.map_err(io::Error::other),
+            checkpointed => checkpointed.map_err(io::Error::other),
         }
     }
 }
@@ -129,12 +129,12 @@ impl Log {
     pub fn create(disk: &Disk, dir: &Path, first: Offset) -> Result<(), LogError> {
         let made = disk.create_dir_all(dir);
         let made = made.and_then(|()| disk.create(&segment::path(dir, first)));
-        made.map_err(|source| failed(dir, source))?;
+        made.map_err(|source| io_error(dir, source))?;
         let bounds = Bounds {
             start: first,
             newest: first,
             cleaned: first,
-            forgotten: 0,
+            tombstone_horizon: 0,
         };
         bounds.write(&**disk, dir)
     }
@@ -153,17 +153,17 @@ impl Log {
     }
 
     /// Sets `segment.bytes`.
-    pub fn divide(&mut self, segment_bytes: u64) {
+    pub fn set_segment_bytes(&mut self, segment_bytes: u64) {
         self.segment_bytes = segment_bytes;
     }
 
     /// The log start offset.
-    pub fn start(&self) -> Offset {
+    pub fn start_offset(&self) -> Offset {
         self.start
     }
 
     /// The log end offset: the offset of the next record.
-    pub fn end(&self) -> Offset {
+    pub fn end_offset(&self) -> Offset {
         self.tail.end
     }
 
@@ -173,8 +173,8 @@ impl Log {
     }
 
     /// Records below this offset are durable, and recovery would report any damage to them as corruption.
-    pub fn vouched(&self) -> Offset {
-        self.vouched
+    pub fn checkpointed(&self) -> Offset {
+        self.checkpointed
     }
 
     /// The bytes that are not yet durable.
@@ -197,8 +197,8 @@ impl Log {
     ///
     /// # Errors
     /// The producer epoch is fenced, or the sequence is out of order.
-    pub fn check_sequence(&self, head: &BatchHead) -> Result<Option<Offset>, ErrorCode> {
-        self.tail.producers.check(head)
+    pub fn check_sequence(&self, header: &BatchHeader) -> Result<Option<Offset>, ErrorCode> {
+        self.tail.producers.check(header)
     }
 
     /// The leader epoch of the last record; `None` if there never was one.
@@ -208,7 +208,7 @@ impl Log {
 
     /// The end offset of an epoch; see [`epochs::LeaderEpochCache::end_offset_for`].
     pub fn end_of_epoch(&self, epoch: i32) -> Option<(i32, Offset)> {
-        self.tail.epochs.end_of(epoch, self.tail.end)
+        self.tail.epochs.end_offset_for(epoch, self.tail.end)
     }
 
     /// Appends a batch in this leader epoch and returns its base offset.
@@ -221,39 +221,43 @@ impl Log {
         epoch: i32,
         now: Millis,
     ) -> Result<Offset, LogError> {
-        self.live()?;
+        self.ensure_usable()?;
         let bytes = self.tail.segment.bytes;
         let fits = bytes == 0 || bytes + batch.bytes.len() as u64 <= self.segment_bytes;
-        if self.is_finished || !fits {
-            self.next_segment()?;
+        if self.needs_roll || !fits {
+            self.roll()?;
         }
-        let head = batch.head.at(self.tail.end, epoch);
+        let header = batch.header.at(self.tail.end, epoch);
         let at = self.tail.segment.bytes;
-        let written = write_placed(&mut *self.file, at, &head.placed(), batch.bytes);
+        let written = write_with_prefix(&mut *self.file, at, &header.encoded_prefix(), batch.bytes);
         if let Err(error) = written {
             // A partial write must not remain behind a shorter batch that is appended later.
             let cut = self.file.set_len(at);
             self.has_failed |= error.kind() != ErrorKind::StorageFull || cut.is_err();
-            return Err(self.failed(error));
+            return Err(self.io_error(error));
         }
-        self.tail.learn(&head, now);
-        Ok(head.base_offset)
+        self.tail.append(&header, now);
+        Ok(header.base_offset)
     }
 
     /// Starts a flush of all appended records, optionally with a checkpoint. Returns `None` if none is needed or one is in
     /// flight.
-    pub fn begin_flush(&mut self, vouches: bool) -> Option<Flush> {
-        let done = if vouches { self.vouched } else { self.flushed };
+    pub fn begin_flush(&mut self, checkpoints: bool) -> Option<Flush> {
+        let done = if checkpoints {
+            self.checkpointed
+        } else {
+            self.flushed
+        };
         if self.has_failed || done == self.tail.end {
             return None;
         }
         Some(Flush {
-            life: Arc::clone(&self.life),
+            generation: Arc::clone(&self.generation),
             file: self.to_flush.take()?,
             segment: self.tail.segment.base,
             bytes: self.tail.segment.bytes,
             end: self.tail.end,
-            witness: vouches.then(|| self.witness.clone()),
+            recovery_point: checkpoints.then(|| self.recovery_point.clone()),
         })
     }
 
@@ -261,19 +265,19 @@ impl Log {
     ///
     /// # Errors
     /// The flush failed. The log is unusable afterwards.
-    pub fn end_flush(&mut self, flush: Flush, became: io::Result<()>) -> Result<(), LogError> {
-        if !Arc::ptr_eq(&flush.life, &self.life) {
+    pub fn end_flush(&mut self, flush: Flush, result: io::Result<()>) -> Result<(), LogError> {
+        if !Arc::ptr_eq(&flush.generation, &self.generation) {
             return Ok(());
         }
-        self.check(became)?;
-        if flush.witness.is_some() {
-            self.vouched = flush.end;
+        self.poison_on_error(result)?;
+        if flush.recovery_point.is_some() {
+            self.checkpointed = flush.end;
         }
         // An older segment was flushed completely when it was rolled.
         if flush.segment == self.tail.segment.base {
             self.to_flush = Some(flush.file);
             self.flushed = self.flushed.max(flush.end);
-            self.note_synced(flush.bytes);
+            self.record_synced(flush.bytes);
         }
         Ok(())
     }
@@ -283,26 +287,27 @@ impl Log {
     /// # Errors
     /// An I/O error.
     pub fn close(mut self) -> Result<(), LogError> {
-        self.live()?;
-        self.flush_here()?;
+        self.ensure_usable()?;
+        self.flush_now()?;
         // Checkpoint durably: after a clean shutdown the log is not compared with other replicas.
         let last = &self.tail.segment;
-        self.witness.vouch(position(last.base, last.bytes))?;
-        self.tail.summarize(&*self.disk, &self.dir)
+        self.recovery_point
+            .checkpoint(position(last.base, last.bytes))?;
+        self.tail.write_summary(&*self.disk, &self.dir)
     }
 
     /// Rolls a new segment. If the disk is full, appends fail until the roll succeeds.
-    fn next_segment(&mut self) -> Result<(), LogError> {
-        self.flush_here()?;
-        self.is_finished = true;
-        let begun = self.begin_segment();
-        self.has_failed |= begun.as_ref().is_err_and(|error| !is_full(error));
-        self.is_finished = begun.is_err();
-        begun
+    fn roll(&mut self) -> Result<(), LogError> {
+        self.flush_now()?;
+        self.needs_roll = true;
+        let started = self.begin_segment();
+        self.has_failed |= started.as_ref().is_err_and(|error| !is_full(error));
+        self.needs_roll = started.is_err();
+        started
     }
 
     fn begin_segment(&mut self) -> Result<(), LogError> {
-        self.tail.summarize(&*self.disk, &self.dir)?;
+        self.tail.write_summary(&*self.disk, &self.dir)?;
         let path = segment::path(&self.dir, self.tail.end);
         let file = match self.disk.create(&path) {
             // Left over from an earlier attempt.
@@ -310,67 +315,68 @@ impl Log {
             created => created,
         };
         let twice = file.and_then(|file| Ok((file, self.disk.open(&path)?)));
-        let (file, to_flush) = twice.map_err(|source| failed(&path, source))?;
-        self.bounds(self.start, self.tail.end)?;
+        let (file, to_flush) = twice.map_err(|source| io_error(&path, source))?;
+        self.write_bounds(self.start, self.tail.end)?;
         (self.file, self.to_flush) = (file, Some(to_flush));
-        self.finished.push_back(self.tail.next_segment());
+        self.closed.push_back(self.tail.roll());
         Ok(())
     }
 
-    fn flush_here(&mut self) -> Result<(), LogError> {
+    fn flush_now(&mut self) -> Result<(), LogError> {
         if self.flushed < self.tail.end {
             let synced = self.file.sync();
-            self.check(synced)?;
+            self.poison_on_error(synced)?;
             self.flushed = self.tail.end;
-            self.note_synced(self.tail.segment.bytes);
+            self.record_synced(self.tail.segment.bytes);
         }
         Ok(())
     }
 
-    fn note_synced(&mut self, bytes: u64) {
+    fn record_synced(&mut self, bytes: u64) {
         self.flushed_bytes = (self.tail.segment.base, bytes);
-        if self.vouched < self.flushed {
-            self.witness.note(position(self.tail.segment.base, bytes));
+        if self.checkpointed < self.flushed {
+            self.recovery_point
+                .record(position(self.tail.segment.base, bytes));
         }
     }
 
-    fn bounds(&self, start: Offset, newest: Offset) -> Result<(), LogError> {
+    fn write_bounds(&self, start: Offset, newest: Offset) -> Result<(), LogError> {
         let bounds = Bounds {
             start,
             newest,
             cleaned: self.cleaned,
-            forgotten: self.forgotten,
+            tombstone_horizon: self.tombstone_horizon,
         };
         bounds.write(&*self.disk, &self.dir)
     }
 
     /// All segments, the oldest first.
     fn segments(&self) -> impl Iterator<Item = &Segment> {
-        self.finished.iter().chain([&self.tail.segment])
+        self.closed.iter().chain([&self.tail.segment])
     }
 
     /// Fails after any failed write or sync, because the file's state is unknown until the log is reopened.
-    fn live(&self) -> Result<(), LogError> {
+    fn ensure_usable(&self) -> Result<(), LogError> {
         match self.has_failed {
             true => Err(LogError::Poisoned),
             false => Ok(()),
         }
     }
 
-    fn check<T>(&mut self, result: io::Result<T>) -> Result<T, LogError> {
+    fn poison_on_error<T>(&mut self, result: io::Result<T>) -> Result<T, LogError> {
         self.has_failed |= result.is_err();
-        result.map_err(|source| self.failed(source))
+        result.map_err(|source| self.io_error(source))
     }
 
-    fn failed(&self, source: io::Error) -> LogError {
-        failed(&segment::path(&self.dir, self.tail.segment.base), source)
+    fn io_error(&self, source: io::Error) -> LogError {
+        io_error(&segment::path(&self.dir, self.tail.segment.base), source)
     }
 }
 
 /// Writes a batch with its header prefix replaced.
-fn write_placed(file: &mut dyn File, at: u64, placed: &[u8], batch: &[u8]) -> io::Result<()> {
+fn write_with_prefix(file: &mut dyn File, at: u64, placed: &[u8], batch: &[u8]) -> io::Result<()> {
     let rest = &batch[placed.len()..];
-    if rest.len() < SMALL {
+    if rest.len() < COPY_THRESHOLD_BYTES {
         return file.write_at(at, &[placed, rest].concat());
     }
     file.write_at(at, placed)?;
@@ -386,7 +392,7 @@ fn is_full(error: &LogError) -> bool {
     matches!(error, LogError::Io { source, .. } if source.kind() == ErrorKind::StorageFull)
 }
 
-fn failed(path: &Path, source: io::Error) -> LogError {
+fn io_error(path: &Path, source: io::Error) -> LogError {
     LogError::Io {
         file: path.display().to_string(),
         source,

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use quorate_kafka::{BatchHead, ErrorCode, NO_PRODUCER};
+use quorate_kafka::{BatchHeader, ErrorCode, NO_PRODUCER};
 
 use crate::{Millis, Offset};
 
 /// Batches remembered per producer. Kafka clients keep at most this many in flight.
-const REMEMBERED: usize = 5;
+const BATCHES_PER_PRODUCER: usize = 5;
 /// `producer.id.expiration.ms`: an idle producer's state is dropped after this time.
-const FORGOTTEN_AFTER: Millis = 24 * 3600 * 1000;
+const PRODUCER_ID_EXPIRATION: Millis = 24 * 3600 * 1000;
 /// Limit on producers per log. Above it, the least recently active tenth is evicted.
-const MOST: usize = 10_000;
+const MAX_PRODUCERS: usize = 10_000;
 
 quorate_kafka::message! {
     /// The state of one producer.
@@ -23,11 +23,11 @@ quorate_kafka::message! {
         /// When it last appended.
         seen: i64,
         /// Its last batches, the oldest first.
-        sent: Vec<Sent>,
+        sent: Vec<BatchMetadata>,
     }
 
     /// The sequence range of an appended batch.
-    struct Sent {
+    struct BatchMetadata {
         /// The first sequence number.
         first: i32,
         /// The last sequence number.
@@ -39,22 +39,22 @@ quorate_kafka::message! {
 
 /// All producers that a log remembers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Producers(BTreeMap<i64, Producer>);
+pub struct ProducerStates(BTreeMap<i64, Producer>);
 
-impl Producers {
+impl ProducerStates {
     /// Checks a batch's epoch and sequence. For a duplicate, returns the last offset of the original.
-    pub fn check(&self, head: &BatchHead) -> Result<Option<Offset>, ErrorCode> {
-        let Some(known) = self.0.get(&head.producer) else {
+    pub fn check(&self, header: &BatchHeader) -> Result<Option<Offset>, ErrorCode> {
+        let Some(known) = self.0.get(&header.producer_id) else {
             return Ok(None);
         };
-        let (first, last) = (head.first_sequence, head.last_sequence());
-        if head.producer_epoch < known.epoch {
+        let (first, last) = (header.base_sequence, header.last_sequence());
+        if header.producer_epoch < known.epoch {
             return Err(ErrorCode::INVALID_PRODUCER_EPOCH);
         }
-        let expected = if head.producer_epoch > known.epoch {
+        let expected = if header.producer_epoch > known.epoch {
             0
         } else {
-            let is_it = |sent: &&Sent| (sent.first, sent.last) == (first, last);
+            let is_it = |sent: &&BatchMetadata| (sent.first, sent.last) == (first, last);
             if let Some(sent) = known.sent.iter().find(is_it) {
                 return Ok(Some(sent.offset));
             }
@@ -69,29 +69,29 @@ impl Producers {
     }
 
     /// Records an appended batch.
-    pub fn learn(&mut self, head: &BatchHead, now: Millis) {
-        if head.producer == NO_PRODUCER {
+    pub fn update(&mut self, header: &BatchHeader, now: Millis) {
+        if header.producer_id == NO_PRODUCER {
             return;
         }
-        let producer = self.0.entry(head.producer).or_default();
-        if producer.epoch != head.producer_epoch {
+        let producer = self.0.entry(header.producer_id).or_default();
+        if producer.epoch != header.producer_epoch {
             producer.sent.clear();
         }
-        if producer.sent.len() == REMEMBERED {
+        if producer.sent.len() == BATCHES_PER_PRODUCER {
             producer.sent.remove(0);
         }
-        producer.sent.push(Sent {
-            first: head.first_sequence,
-            last: head.last_sequence(),
-            offset: head.last_offset(),
+        producer.sent.push(BatchMetadata {
+            first: header.base_sequence,
+            last: header.last_sequence(),
+            offset: header.last_offset(),
         });
-        (producer.id, producer.epoch) = (head.producer, head.producer_epoch);
+        (producer.id, producer.epoch) = (header.producer_id, header.producer_epoch);
         producer.seen = now;
-        if self.0.len() > MOST {
+        if self.0.len() > MAX_PRODUCERS {
             // Evict by offset, so that all replicas evict the same producers.
             let last = |producer: &Producer| producer.sent.last().map(|sent| sent.offset);
             let mut all: Vec<_> = self.0.values().map(last).collect();
-            let (_, oldest, _) = all.select_nth_unstable(MOST / 10);
+            let (_, oldest, _) = all.select_nth_unstable(MAX_PRODUCERS / 10);
             self.0.retain(|_, producer| last(producer) >= *oldest);
         }
     }
@@ -99,7 +99,7 @@ impl Producers {
     /// Drops the state of idle producers.
     pub fn expire(&mut self, now: Millis) {
         self.0
-            .retain(|_, producer| producer.seen > now - FORGOTTEN_AFTER);
+            .retain(|_, producer| producer.seen > now - PRODUCER_ID_EXPIRATION);
     }
 
     /// A snapshot for the segment summary.
@@ -108,7 +108,7 @@ impl Producers {
     }
 }
 
-impl From<Vec<Producer>> for Producers {
+impl From<Vec<Producer>> for ProducerStates {
     fn from(producers: Vec<Producer>) -> Self {
         let by_id = producers
             .into_iter()
@@ -119,23 +119,23 @@ impl From<Vec<Producer>> for Producers {
 
 #[cfg(test)]
 mod tests {
-    use quorate_kafka::{NewRecord, Stamp, batch_of};
+    use quorate_kafka::{NewRecord, ProducerStamp, build_batch};
 
     use super::*;
 
-    fn head(epoch: i16, sequence: i32, count: usize, base_offset: Offset) -> BatchHead {
-        let stamp = Stamp {
+    fn head(epoch: i16, sequence: i32, count: usize, base_offset: Offset) -> BatchHeader {
+        let stamp = ProducerStamp {
             producer: 9,
             epoch,
             sequence,
         };
-        let batch = batch_of(&vec![NewRecord::default(); count], stamp);
-        BatchHead::read(&batch).unwrap().at(base_offset, 0)
+        let batch = build_batch(&vec![NewRecord::default(); count], stamp);
+        BatchHeader::read(&batch).unwrap().at(base_offset, 0)
     }
 
     #[test]
-    fn a_batch_is_there_once_and_none_is_left_out() {
-        let mut producers = Producers::default();
+    fn duplicates_and_sequence_gaps_are_detected() {
+        let mut producers = ProducerStates::default();
         assert_eq!(
             producers.check(&head(0, 77, 1, 0)),
             Ok(None),
@@ -144,7 +144,7 @@ mod tests {
         for at in 0..7 {
             let next = head(0, at * 3, 3, i64::from(at) * 3);
             assert_eq!(producers.check(&next), Ok(None));
-            producers.learn(&next, 0);
+            producers.update(&next, 0);
             assert_eq!(producers.check(&next), Ok(Some(next.last_offset())));
         }
         let gap = Err(ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -160,32 +160,34 @@ mod tests {
             gap,
             "a new epoch begins at 0"
         );
-        producers.learn(&head(1, 0, 1, 21), 0);
+        producers.update(&head(1, 0, 1, 21), 0);
         let old = producers.check(&head(0, 21, 1, 22));
         assert_eq!(old, Err(ErrorCode::INVALID_PRODUCER_EPOCH));
-        assert_eq!(Producers::from(producers.to_vec()), producers);
-        producers.expire(FORGOTTEN_AFTER);
-        assert_eq!(producers, Producers::default());
+        assert_eq!(ProducerStates::from(producers.to_vec()), producers);
+        producers.expire(PRODUCER_ID_EXPIRATION);
+        assert_eq!(producers, ProducerStates::default());
     }
 
     #[test]
-    fn of_too_many_producers_those_are_forgotten_that_have_been_silent_for_longest() {
-        let (mut producers, busy) = (Producers::default(), |at| head(0, at, 1, i64::from(at) * 2));
-        for at in 0..2 * MOST as i32 {
-            producers.learn(&busy(at), 0);
+    fn the_least_recently_active_producers_are_evicted() {
+        let (mut producers, busy) = (ProducerStates::default(), |at| {
+            head(0, at, 1, i64::from(at) * 2)
+        });
+        for at in 0..2 * MAX_PRODUCERS as i32 {
+            producers.update(&busy(at), 0);
             let mut other = head(0, 0, 1, i64::from(at) * 2 + 1);
-            other.producer = i64::from(at) + 10;
-            producers.learn(&other, 0);
-            assert!(producers.0.len() <= MOST);
+            other.producer_id = i64::from(at) + 10;
+            producers.update(&other, 0);
+            assert!(producers.0.len() <= MAX_PRODUCERS);
             assert!(matches!(producers.check(&busy(at)), Ok(Some(_))));
         }
-        assert!(producers.0.len() > MOST / 2 && !producers.0.contains_key(&10));
+        assert!(producers.0.len() > MAX_PRODUCERS / 2 && !producers.0.contains_key(&10));
     }
 
     #[test]
-    fn the_highest_number_is_followed_by_0() {
-        let mut producers = Producers::default();
-        producers.learn(&head(0, i32::MAX - 1, 2, 0), 0);
+    fn the_sequence_wraps_to_0() {
+        let mut producers = ProducerStates::default();
+        producers.update(&head(0, i32::MAX - 1, 2, 0), 0);
         assert_eq!(producers.check(&head(0, 0, 1, 2)), Ok(None));
     }
 }

@@ -4,18 +4,18 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use quorate_kafka::{BadBatch, Batch, BatchHead};
+use quorate_kafka::{Batch, BatchError, BatchHeader};
 use quorate_store::{File, LogError};
 
-use super::index::EVERY;
+use super::index::INDEX_INTERVAL_BYTES;
 use super::segment::{self, Segment};
-use super::{Log, MOST_UNPACKED, corrupt, failed};
+use super::{Log, MAX_DECOMPRESSED_BYTES, corrupt, io_error};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
 /// The result of a timestamp lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct TimestampAndOffset {
     /// Its offset.
     pub offset: Offset,
     /// Its timestamp.
@@ -32,10 +32,10 @@ impl Log {
         &self,
         from: Offset,
         limit: Offset,
-        most: usize,
+        max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Bytes, LogError> {
-        if most < BatchHead::BYTES && !at_least_one {
+        if max_bytes < BatchHeader::BYTES && !at_least_one {
             return Ok(Bytes::new());
         }
         let segment = self
@@ -50,46 +50,47 @@ impl Log {
         };
         let path = segment::path(&self.dir, segment.base);
         let (mut position, mut expected) = (mark.position as u64, mark.offset);
-        let room = EVERY as usize + most.max(BatchHead::BYTES);
+        let room = INDEX_INTERVAL_BYTES as usize + max_bytes.max(BatchHeader::BYTES);
         let mut bytes = self.bytes_at(segment, position, room)?;
         let mut begin = 0;
         // Walk the headers to the batch that contains the offset. Consecutive offsets validate them.
         loop {
             let at = position + begin as u64;
             let rest = bytes.get(begin..).unwrap_or_default();
-            let head = BatchHead::read(rest).map_err(|bad| corrupt(&path, at, bad.to_string()))?;
-            self.check_place(&head, expected)
+            let header =
+                BatchHeader::read(rest).map_err(|bad| corrupt(&path, at, bad.to_string()))?;
+            self.validate_header(&header, expected)
                 .map_err(|why| corrupt(&path, at, why))?;
-            if head.last_offset() >= from {
-                if at_least_one && head.length > rest.len() {
-                    bytes = self.bytes_at(segment, at, head.length)?;
+            if header.last_offset() >= from {
+                if at_least_one && header.length > rest.len() {
+                    bytes = self.bytes_at(segment, at, header.length)?;
                     (position, begin) = (at, 0);
                 }
                 break;
             }
-            expected = head.last_offset() + 1;
-            begin += head.length;
+            expected = header.last_offset() + 1;
+            begin += header.length;
         }
         let mut end = begin;
         loop {
             let at = position + end as u64;
-            let batch = match Batch::first(&bytes[end..]) {
+            let batch = match Batch::parse(&bytes[end..]) {
                 Ok(batch) => batch,
                 // The batch extends past the buffer. If it extended past the segment, it would be corrupt.
-                Err(BadBatch::Short { needs })
+                Err(BatchError::Truncated { needs })
                     if at == segment.bytes || at + needs as u64 <= segment.bytes =>
                 {
                     break;
                 }
                 Err(bad) => return Err(corrupt(&path, at, bad.to_string())),
             };
-            self.check_place(&batch.head, expected)
+            self.validate_header(&batch.header, expected)
                 .map_err(|why| corrupt(&path, at, why))?;
-            let fits = end + batch.bytes.len() - begin <= most || at_least_one && end == begin;
-            if batch.head.last_offset() >= limit || !fits {
+            let fits = end + batch.bytes.len() - begin <= max_bytes || at_least_one && end == begin;
+            if batch.header.last_offset() >= limit || !fits {
                 break;
             }
-            expected = batch.head.last_offset() + 1;
+            expected = batch.header.last_offset() + 1;
             end += batch.bytes.len();
         }
         if planted!(SkipsAtSegmentEnd)
@@ -106,14 +107,14 @@ impl Log {
     }
 
     /// The header of the first batch of a non-empty segment.
-    pub(super) fn first_head(&self, segment: &Segment) -> Result<BatchHead, LogError> {
-        let head = BatchHead::read(&self.bytes_at(segment, 0, BatchHead::BYTES)?);
-        head.map_err(|bad| corrupt(&segment::path(&self.dir, segment.base), 0, bad.to_string()))
+    pub(super) fn first_header(&self, segment: &Segment) -> Result<BatchHeader, LogError> {
+        let header = BatchHeader::read(&self.bytes_at(segment, 0, BatchHeader::BYTES)?);
+        header.map_err(|bad| corrupt(&segment::path(&self.dir, segment.base), 0, bad.to_string()))
     }
 
     /// The largest timestamp in the segment indexes.
-    pub fn newest(&self) -> Millis {
-        let newest = self.segments().map(|segment| segment.index.newest);
+    pub fn max_indexed_timestamp(&self) -> Millis {
+        let newest = self.segments().map(|segment| segment.index.max_timestamp);
         newest.max().unwrap_or(Millis::MIN)
     }
 
@@ -121,10 +122,10 @@ impl Log {
     ///
     /// # Errors
     /// An I/O error, or corrupt data.
-    pub fn find(&self, time: Millis) -> Result<Option<Found>, LogError> {
+    pub fn find_by_timestamp(&self, time: Millis) -> Result<Option<TimestampAndOffset>, LogError> {
         for segment in self
             .segments()
-            .filter(|segment| segment.index.newest >= time)
+            .filter(|segment| segment.index.max_timestamp >= time)
         {
             let path = segment::path(&self.dir, segment.base);
             let position = segment
@@ -153,20 +154,24 @@ impl Log {
     }
 
     /// Validates the offset and leader epoch, which the checksum does not cover.
-    fn check_place(&self, head: &BatchHead, expected: Offset) -> Result<(), String> {
-        if head.base_offset != expected {
-            return Err(format!("found offset {}, expected {expected}", head.base_offset));
+    fn validate_header(&self, header: &BatchHeader, expected: Offset) -> Result<(), String> {
+        if header.base_offset != expected {
+            return Err(format!(
+                "found offset {}, expected {expected}",
+                header.base_offset
+            ));
         }
         match self.tail.epochs.at(expected) {
-            Some(epoch) if epoch != head.leader_epoch => {
-                Err(format!("found leader epoch {}, expected {epoch}", head.leader_epoch))
-            }
+            Some(epoch) if epoch != header.leader_epoch => Err(format!(
+                "found leader epoch {}, expected {epoch}",
+                header.leader_epoch
+            )),
             _ => Ok(()),
         }
     }
 
-    fn bytes_at(&self, segment: &Segment, at: u64, most: usize) -> Result<Vec<u8>, LogError> {
-        let length = (segment.bytes - at).min(most as u64);
+    fn bytes_at(&self, segment: &Segment, at: u64, max_bytes: usize) -> Result<Vec<u8>, LogError> {
+        let length = (segment.bytes - at).min(max_bytes as u64);
         let mut bytes = vec![0; length as usize];
         let read = self.with_file(segment, |file| file.read_at(at, &mut bytes))?;
         if read < bytes.len() {
@@ -187,26 +192,26 @@ impl Log {
             true => act(&*self.file),
             false => self.disk.open(&path).and_then(|file| act(&*file)),
         };
-        acted.map_err(|source| failed(&path, source))
+        acted.map_err(|source| io_error(&path, source))
     }
 }
 
 /// The first record of a batch that is not older than `time`, nor before `start`.
-fn first_since(batch: &Batch<'_>, time: Millis, start: Offset) -> Option<Found> {
-    let head = &batch.head;
-    if head.newest_timestamp < time || head.last_offset() < start {
+fn first_since(batch: &Batch<'_>, time: Millis, start: Offset) -> Option<TimestampAndOffset> {
+    let header = &batch.header;
+    if header.max_timestamp < time || header.last_offset() < start {
         return None;
     }
     let mut found = None;
-    let is_read = batch.each(MOST_UNPACKED, |record, _| {
+    let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
         let (offset, timestamp) = (record.offset, record.timestamp);
         if found.is_none() && timestamp >= time && offset >= start {
-            found = Some(Found { offset, timestamp });
+            found = Some(TimestampAndOffset { offset, timestamp });
         }
     });
     // If the records are unreadable, return the start of the batch: a consumer that starts too early misses nothing.
-    found.or((!is_read).then_some(Found {
-        offset: head.base_offset.max(start),
-        timestamp: head.base_timestamp,
+    found.or((!is_read).then_some(TimestampAndOffset {
+        offset: header.base_offset.max(start),
+        timestamp: header.base_timestamp,
     }))
 }

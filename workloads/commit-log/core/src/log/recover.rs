@@ -5,16 +5,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use quorate_store::{Disk, File, LogError, Position, Synced};
+use quorate_store::{Disk, File, LogError, Position, RecoveryPointFile};
 
 use super::bounds::Bounds;
+use super::recovery_point::RecoveryPoint;
 use super::tail::Tail;
-use super::witness::Witness;
-use super::{Log, clean, corrupt, failed, position, segment, tail};
+use super::{Log, cleaner, corrupt, io_error, position, segment, tail};
 use crate::{Millis, Offset};
 
 /// Bytes per rewrite.
-const PIECE: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 
 pub fn open(
     disk: Disk,
@@ -24,48 +24,50 @@ pub fn open(
 ) -> Result<(Log, u64), LogError> {
     let bounds = Bounds::read(&*disk, &dir)?;
     // Open it before the directory is synced: a checkpoint needs a durable directory entry.
-    let (mut synced, reached) = Synced::open(&disk, &dir)?;
+    let (mut synced, recovery_point) = RecoveryPointFile::open(&disk, &dir)?;
     let bases = segments(&disk, &dir, &bounds)?;
     let (mut tail, mut finished) = (Tail::new(bases[0]), VecDeque::new());
     for base in &bases[..bases.len() - 1] {
         // Left over from a compaction that crashed after merging it into the previous segment.
         if *base < tail.end {
-            remove(&disk, &dir, *base).map_err(|source| failed(&dir, source))?;
+            remove(&disk, &dir, *base).map_err(|source| io_error(&dir, source))?;
             continue;
         }
-        read_finished(&disk, &dir, *base, &mut tail, now)?;
-        finished.push_back(tail.next_segment());
+        recover_closed_segment(&disk, &dir, *base, &mut tail, now)?;
+        finished.push_back(tail.roll());
     }
     let last = bases[bases.len() - 1];
     let path = segment::path(&dir, last);
     if last != tail.end {
         return Err(missing(&dir, tail.end));
     }
-    let io = |source| failed(&path, source);
+    let io = |source| io_error(&path, source);
     let mut file = disk.open(&path).map_err(io)?;
     let length = file.len().map_err(io)?;
     let mut torn = 0;
-    let is_recalled = tail.recall(&*disk, &dir, length);
-    if is_recalled {
+    let has_summary = tail.load_summary(&*disk, &dir, length);
+    if has_summary {
         // The segment may have grown after the summary was written, and then lost that part.
-        check_reached(&path, last, length, reached, None)?;
+        check_recovery_point(&path, last, length, recovery_point, None)?;
     } else {
-        let scanned = segment::scan(&*file, 0..length, &mut |_, batch| tail.find(batch, now));
+        let scanned = segment::scan(&*file, 0..length, &mut |_, batch| {
+            tail.recover_batch(batch, now)
+        });
         let (end, damage) = scanned.map_err(io)?;
         // Check before truncating, so that a corrupt log is left untouched.
-        check_reached(&path, last, end, reached, damage)?;
-        let durable = reached.filter(|reached| reached.segment == last as u64);
-        let durable = durable.map_or(0, |reached| reached.offset);
+        check_recovery_point(&path, last, end, recovery_point, damage)?;
+        let durable = recovery_point.filter(|recovery_point| recovery_point.segment == last as u64);
+        let durable = durable.map_or(0, |recovery_point| recovery_point.offset);
         if length > 0 {
-            settle(&mut *file, durable, end).map_err(io)?;
+            rewrite_and_truncate(&mut *file, durable, end).map_err(io)?;
         }
         torn = length - end;
     }
     let end = position(last, tail.segment.bytes);
-    let was_closed = is_recalled && reached == Some(end);
+    let was_closed = has_summary && recovery_point == Some(end);
     match was_closed || length == 0 {
-        true => synced.note(end)?,
-        false => synced.vouch(end)?,
+        true => synced.record(end)?,
+        false => synced.checkpoint(end)?,
     }
     let log = Log {
         to_flush: Some(disk.open(&path).map_err(io)?),
@@ -73,28 +75,28 @@ pub fn open(
         dir,
         segment_bytes,
         start: bounds.start,
-        finished,
+        closed: finished,
         flushed: tail.end,
         flushed_bytes: (last, tail.segment.bytes),
-        vouched: tail.end,
+        checkpointed: tail.end,
         tail,
         file,
-        witness: Witness::new(synced),
+        recovery_point: RecoveryPoint::new(synced),
         cleaned: bounds.cleaned,
-        forgotten: bounds.forgotten,
-        is_finished: false,
+        tombstone_horizon: bounds.tombstone_horizon,
+        needs_roll: false,
         has_failed: false,
-        life: Arc::default(),
+        generation: Arc::default(),
     };
     Ok((log, torn))
 }
 
 /// The base offsets of all segments, at least one. Completes deletions that a crash interrupted.
 fn segments(disk: &Disk, dir: &Path, bounds: &Bounds) -> Result<Vec<Offset>, LogError> {
-    let io = |source| failed(dir, source);
+    let io = |source| io_error(dir, source);
     // Directory entries that one crash left unsynced must survive the next.
     disk.sync_dir(dir).map_err(io)?;
-    clean::remove_unfinished(disk, dir).map_err(io)?;
+    cleaner::remove_unfinished(disk, dir).map_err(io)?;
     let names = disk.list(dir).map_err(io)?;
     let mut bases: Vec<Offset> = names
         .iter()
@@ -116,10 +118,10 @@ fn segments(disk: &Disk, dir: &Path, bounds: &Bounds) -> Result<Vec<Offset>, Log
 /// Deletes a segment and its summary.
 pub fn remove(disk: &Disk, dir: &Path, base: Offset) -> io::Result<()> {
     disk.remove(&segment::path(dir, base))?;
-    tail::forget(&**disk, dir, base)
+    tail::remove_summary(&**disk, dir, base)
 }
 
-fn read_finished(
+fn recover_closed_segment(
     disk: &Disk,
     dir: &Path,
     base: Offset,
@@ -130,29 +132,31 @@ fn read_finished(
         return Err(missing(dir, tail.end));
     }
     let path = segment::path(dir, base);
-    let io = |source| failed(&path, source);
+    let io = |source| io_error(&path, source);
     let file = disk.open(&path).map_err(io)?;
     let length = file.len().map_err(io)?;
-    if tail.recall(&**disk, dir, length) {
+    if tail.load_summary(&**disk, dir, length) {
         return Ok(());
     }
-    let scanned = segment::scan(&*file, 0..length, &mut |_, batch| tail.find(batch, now));
+    let scanned = segment::scan(&*file, 0..length, &mut |_, batch| {
+        tail.recover_batch(batch, now)
+    });
     match scanned.map_err(io)? {
-        (_, None) => tail.summarize(&**disk, dir),
+        (_, None) => tail.write_summary(&**disk, dir),
         (at, Some(why)) => Err(corrupt(&path, at, why)),
     }
 }
 
 /// Checks that the log reaches the recovery point.
-fn check_reached(
+fn check_recovery_point(
     path: &Path,
     last: Offset,
     end: u64,
-    reached: Option<Position>,
+    recovery_point: Option<Position>,
     damage: Option<String>,
 ) -> Result<(), LogError> {
     let found = position(last, end);
-    let Some(lost) = reached.filter(|reached| *reached > found) else {
+    let Some(lost) = recovery_point.filter(|recovery_point| *recovery_point > found) else {
         return Ok(());
     };
     let why = damage.unwrap_or_else(|| "unexpected end of file".into());
@@ -165,11 +169,11 @@ fn check_reached(
 
 /// Truncates the file to `end` and makes it durable. Bytes after `durable` are rewritten, not only synced: after a failed fsync
 /// in an earlier process, their pages may be clean in the page cache but absent on disk.
-fn settle(file: &mut dyn File, durable: u64, end: u64) -> io::Result<()> {
+fn rewrite_and_truncate(file: &mut dyn File, durable: u64, end: u64) -> io::Result<()> {
     let mut bytes = Vec::new();
     let mut at = durable;
     while at < end {
-        bytes.resize(PIECE.min(end - at) as usize, 0);
+        bytes.resize(CHUNK_BYTES.min(end - at) as usize, 0);
         let read = file.read_at(at, &mut bytes)?;
         file.write_at(at, &bytes[..read])?;
         at += read as u64;

@@ -9,20 +9,20 @@ use std::path::PathBuf;
 use quorate_kafka::Batch;
 use quorate_store::{Disk, LogError};
 
-use super::epochs::Epochs;
+use super::epochs::LeaderEpochCache;
 use super::{Log, segment};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
 /// Bytes per scrub step, rounded up to a whole batch.
-const PIECE: u64 = 8 << 20;
+const CHUNK_BYTES: u64 = 8 << 20;
 
 /// A job that verifies a range of batches.
 pub struct Scrub {
     disk: Disk,
     path: PathBuf,
     range: Range<u64>,
-    epochs: Epochs,
+    epochs: LeaderEpochCache,
     /// Batches before this offset are verified.
     next: Offset,
     bytes: u64,
@@ -32,17 +32,17 @@ pub struct Scrub {
 impl Scrub {
     /// Reads and verifies the range. Blocks.
     pub fn run(&mut self) {
-        let (begin, most) = (self.range.start, self.range.start + PIECE);
+        let (begin, max) = (self.range.start, self.range.start + CHUNK_BYTES);
         let mut is_enough = false;
         let scanned = self.disk.open(&self.path).and_then(|file| {
             segment::scan(&*file, self.range.clone(), &mut |at, batch| {
-                let head = &batch.head;
-                let epoch = self.epochs.at(self.next).unwrap_or(head.leader_epoch);
-                is_enough = at >= most;
-                if is_enough || (head.base_offset, head.leader_epoch) != (self.next, epoch) {
+                let header = &batch.header;
+                let epoch = self.epochs.at(self.next).unwrap_or(header.leader_epoch);
+                is_enough = at >= max;
+                if is_enough || (header.base_offset, header.leader_epoch) != (self.next, epoch) {
                     return ControlFlow::Break(String::new());
                 }
-                self.next = head.last_offset() + 1;
+                self.next = header.last_offset() + 1;
                 ControlFlow::Continue(())
             })
         });
@@ -85,12 +85,12 @@ impl Log {
         }
         let next = scrub.next.max(self.start);
         let read = self.read(next, self.tail.end, 0, true);
-        if read.is_err() && planted!(DamageIsCutOff) {
-            self.cut(next, now)?;
+        if read.is_err() && planted!(CorruptionIsTruncated) {
+            self.truncate_to(next, now)?;
             return Ok(self.tail.end);
         }
         let read = read?;
-        let batch = Batch::first(&read);
-        Ok(batch.map_or(self.tail.end, |batch| batch.head.last_offset() + 1))
+        let batch = Batch::parse(&read);
+        Ok(batch.map_or(self.tail.end, |batch| batch.header.last_offset() + 1))
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
-use quorate_kafka::{BadBatch, Batch};
+use quorate_kafka::{Batch, BatchError};
 use quorate_store::File;
 
 use super::index::Index;
@@ -12,7 +12,7 @@ use crate::Offset;
 
 const SUFFIX: &str = ".log";
 /// Bytes per read, unless a batch is larger.
-const PIECE: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// The in-memory metadata of a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,14 +53,14 @@ pub fn scan(
     range: Range<u64>,
     visit: &mut dyn FnMut(u64, &Batch<'_>) -> ControlFlow<String>,
 ) -> io::Result<(u64, Option<String>)> {
-    let (mut at, mut piece) = (range.start, PIECE);
+    let (mut at, mut piece) = (range.start, CHUNK_BYTES);
     let mut bytes = Vec::new();
     while at < range.end {
         bytes.resize(piece.min(range.end - at) as usize, 0);
         let read = file.read_at(at, &mut bytes)?;
         let mut taken = 0;
         let bad = loop {
-            match Batch::first(&bytes[taken..read]) {
+            match Batch::parse(&bytes[taken..read]) {
                 Ok(batch) => {
                     if let ControlFlow::Break(why) = visit(at + taken as u64, &batch) {
                         return Ok((at + taken as u64, Some(why)));
@@ -73,10 +73,10 @@ pub fn scan(
         at += taken as u64;
         match bad {
             // The batch extends past the buffer.
-            BadBatch::Short { needs }
+            BatchError::Truncated { needs }
                 if at + needs as u64 <= range.end && (taken > 0 || needs > bytes.len()) =>
             {
-                piece = PIECE.max(needs as u64);
+                piece = CHUNK_BYTES.max(needs as u64);
             }
             _ if at == range.end => break,
             bad => return Ok((at, Some(bad.to_string()))),

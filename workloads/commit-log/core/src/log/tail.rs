@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use quorate_kafka::{Batch, BatchHead};
+use quorate_kafka::{Batch, BatchHeader};
 use quorate_store::{FileSystem, LogError};
 
-use super::epochs::{Epoch, Epochs};
+use super::epochs::{EpochEntry, LeaderEpochCache};
 use super::index::Index;
-use super::producers::{Producer, Producers};
+use super::producers::{Producer, ProducerStates};
 use super::segment::Segment;
 use crate::{Millis, Offset, document};
 
@@ -24,7 +24,7 @@ quorate_kafka::message! {
         /// Its index.
         index: Index,
         /// All epochs up to then.
-        epochs: Vec<Epoch>,
+        epochs: Vec<EpochEntry>,
         /// All producers up to then.
         producers: Vec<Producer>,
     }
@@ -44,13 +44,13 @@ impl Summary {
     }
 
     /// The last offsets of the batches in the producer state.
-    pub fn remembered(&self) -> BTreeSet<Offset> {
+    pub fn producer_batch_offsets(&self) -> BTreeSet<Offset> {
         let batches = self.producers.iter().flat_map(|producer| &producer.sent);
         batches.map(|batch| batch.offset).collect()
     }
 
     /// Adapts the summary to a compacted segment with the same end offset.
-    pub fn of(self, segment: &Segment) -> Self {
+    pub fn for_segment(self, segment: &Segment) -> Self {
         Self {
             bytes: segment.bytes as i64,
             index: segment.index.clone(),
@@ -67,9 +67,9 @@ pub struct Tail {
     /// The log end offset.
     pub end: Offset,
     /// The leader epoch cache.
-    pub epochs: Epochs,
+    pub epochs: LeaderEpochCache,
     /// The idempotent producer state.
-    pub producers: Producers,
+    pub producers: ProducerStates,
 }
 
 fn path(dir: &Path, base: Offset) -> PathBuf {
@@ -82,43 +82,46 @@ impl Tail {
         Self {
             segment: Segment::new(first),
             end: first,
-            epochs: Epochs::default(),
-            producers: Producers::default(),
+            epochs: LeaderEpochCache::default(),
+            producers: ProducerStates::default(),
         }
     }
 
     /// Updates the state for an appended batch.
-    pub fn learn(&mut self, head: &BatchHead, now: Millis) {
-        self.segment.index.learn(self.segment.bytes, head);
-        self.segment.bytes += head.length as u64;
-        self.epochs.begin(head.leader_epoch, head.base_offset);
-        self.producers.learn(head, now);
-        self.end = head.last_offset() + 1;
+    pub fn append(&mut self, header: &BatchHeader, now: Millis) {
+        self.segment.index.append(self.segment.bytes, header);
+        self.segment.bytes += header.length as u64;
+        self.epochs.assign(header.leader_epoch, header.base_offset);
+        self.producers.update(header, now);
+        self.end = header.last_offset() + 1;
     }
 
     /// Validates and applies a batch during recovery.
-    pub fn find(&mut self, batch: &Batch<'_>, now: Millis) -> ControlFlow<String> {
-        let head = &batch.head;
-        if head.base_offset != self.end {
-            let why = format!("found offset {}, expected {}", head.base_offset, self.end);
+    pub fn recover_batch(&mut self, batch: &Batch<'_>, now: Millis) -> ControlFlow<String> {
+        let header = &batch.header;
+        if header.base_offset != self.end {
+            let why = format!("found offset {}, expected {}", header.base_offset, self.end);
             return ControlFlow::Break(why);
         }
         let epoch = self.epochs.0.last().map_or(0, |last| last.epoch);
-        if head.leader_epoch < epoch {
-            let why = format!("leader epoch {} follows the higher epoch {epoch}", head.leader_epoch);
+        if header.leader_epoch < epoch {
+            let why = format!(
+                "leader epoch {} follows the higher epoch {epoch}",
+                header.leader_epoch
+            );
             return ControlFlow::Break(why);
         }
-        self.learn(head, now);
+        self.append(header, now);
         ControlFlow::Continue(())
     }
 
     /// Starts a new active segment and returns the old one.
-    pub fn next_segment(&mut self) -> Segment {
+    pub fn roll(&mut self) -> Segment {
         std::mem::replace(&mut self.segment, Segment::new(self.end))
     }
 
     /// Writes the active segment's summary.
-    pub fn summarize(&self, disk: &dyn FileSystem, dir: &Path) -> Result<(), LogError> {
+    pub fn write_summary(&self, disk: &dyn FileSystem, dir: &Path) -> Result<(), LogError> {
         let summary = Summary {
             bytes: self.segment.bytes as i64,
             end: self.end,
@@ -130,20 +133,20 @@ impl Tail {
     }
 
     /// Loads the state from the segment's summary if the file length matches. Returns whether it did.
-    pub fn recall(&mut self, disk: &dyn FileSystem, dir: &Path, bytes: u64) -> bool {
+    pub fn load_summary(&mut self, disk: &dyn FileSystem, dir: &Path, bytes: u64) -> bool {
         let Some(known) = Summary::read(disk, dir, self.segment.base, bytes) else {
             return false;
         };
         self.segment.bytes = bytes;
         self.segment.index = known.index;
         self.end = known.end;
-        self.epochs = Epochs(known.epochs);
+        self.epochs = LeaderEpochCache(known.epochs);
         self.producers = known.producers.into();
         true
     }
 }
 
 /// Deletes a segment's summary.
-pub fn forget(disk: &dyn FileSystem, dir: &Path, base: Offset) -> std::io::Result<()> {
+pub fn remove_summary(disk: &dyn FileSystem, dir: &Path, base: Offset) -> std::io::Result<()> {
     disk.remove(&path(dir, base))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use proptest::sample::Index;
-use quorate_kafka::{Batch, NewRecord, Stamp, batch_of};
+use quorate_kafka::{Batch, NewRecord, ProducerStamp, build_batch};
 use quorate_store::{FileSystem, LogError, MemFs};
 
 use super::*;
@@ -25,42 +25,42 @@ fn create(disk: &MemFs, segment_bytes: u64) -> Log {
 /// Appends a batch of records whose time is their offset.
 fn append(log: &mut Log, count: usize, bytes: usize) -> Result<Offset, LogError> {
     let value = vec![b'x'; bytes];
-    let records = (log.end()..).take(count).map(|timestamp| NewRecord {
+    let records = (log.end_offset()..).take(count).map(|timestamp| NewRecord {
         timestamp,
         key: None,
         value: Some(&value),
     });
-    let batch = batch_of(&records.collect::<Vec<_>>(), Stamp::NONE);
-    log.append(&Batch::first(&batch).unwrap(), 3, 0)
+    let batch = build_batch(&records.collect::<Vec<_>>(), ProducerStamp::NONE);
+    log.append(&Batch::parse(&batch).unwrap(), 3, 0)
 }
 
 fn flush(log: &mut Log) -> Result<(), LogError> {
-    let begun = log.begin_flush(false);
-    begun.map_or(Ok(()), |flush| finish(log, flush))
+    let started = log.begin_flush(false);
+    started.map_or(Ok(()), |flush| finish(log, flush))
 }
 
 fn finish(log: &mut Log, mut flush: Flush) -> Result<(), LogError> {
-    let became = flush.run();
-    log.end_flush(flush, became)
+    let result = flush.run();
+    log.end_flush(flush, result)
 }
 
 /// First and last offset of each batch.
 fn batches(mut bytes: &[u8]) -> Vec<(Offset, Offset)> {
     let mut found = Vec::new();
     while !bytes.is_empty() {
-        let batch = Batch::first(bytes).unwrap();
-        assert_eq!(batch.head.leader_epoch, 3);
-        found.push((batch.head.base_offset, batch.head.last_offset()));
+        let batch = Batch::parse(bytes).unwrap();
+        assert_eq!(batch.header.leader_epoch, 3);
+        found.push((batch.header.base_offset, batch.header.last_offset()));
         bytes = &bytes[batch.bytes.len()..];
     }
     found
 }
 
 /// Reads the whole log with this size limit per read.
-fn all(log: &Log, most: usize) -> Result<Vec<(Offset, Offset)>, LogError> {
-    let (mut found, mut next) = (Vec::new(), log.start());
-    while next < log.end() {
-        let read = log.read(next, log.end(), most, true)?;
+fn all(log: &Log, max_bytes: usize) -> Result<Vec<(Offset, Offset)>, LogError> {
+    let (mut found, mut next) = (Vec::new(), log.start_offset());
+    while next < log.end_offset() {
+        let read = log.read(next, log.end_offset(), max_bytes, true)?;
         let read = batches(&read);
         next = read.last().unwrap().1 + 1;
         found.extend(read);
@@ -69,7 +69,7 @@ fn all(log: &Log, most: usize) -> Result<Vec<(Offset, Offset)>, LogError> {
 }
 
 #[test]
-fn every_read_is_one_contiguous_range_that_begins_where_it_was_asked_to() {
+fn every_read_is_contiguous_from_the_requested_offset() {
     for seed in 0..60 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let disk = MemFs::default();
@@ -81,16 +81,16 @@ fn every_read_is_one_contiguous_range_that_begins_where_it_was_asked_to() {
             appended.push((first, first + count as Offset - 1));
         }
         for _ in 0..100 {
-            let (from, limit) = (rng.i64(0..log.end()), rng.i64(0..=log.end()));
-            let (most, at_least_one) = (1 << rng.usize(..20), rng.bool());
-            let read = log.read(from, limit, most, at_least_one).unwrap();
+            let (from, limit) = (rng.i64(0..log.end_offset()), rng.i64(0..=log.end_offset()));
+            let (max_bytes, at_least_one) = (1 << rng.usize(..20), rng.bool());
+            let read = log.read(from, limit, max_bytes, at_least_one).unwrap();
             let found = batches(&read);
             let holds = appended
                 .iter()
                 .position(|(first, last)| (first..=last).contains(&&from));
             let expected = appended[holds.unwrap()..].iter().take(found.len()).copied();
             assert_eq!(found, expected.collect::<Vec<_>>(), "seed {seed}");
-            assert!(read.len() <= most || at_least_one && found.len() == 1);
+            assert!(read.len() <= max_bytes || at_least_one && found.len() == 1);
             assert!(found.last().is_none_or(|(_, last)| *last < limit));
             let can_be = appended[holds.unwrap()].1 < limit;
             assert!(
@@ -107,7 +107,7 @@ fn every_read_is_one_contiguous_range_that_begins_where_it_was_asked_to() {
 }
 
 #[test]
-fn a_crash_keeps_all_that_was_flushed_and_no_batch_in_part() {
+fn a_crash_keeps_flushed_records_and_no_partial_batch() {
     let mut cut = 0;
     for seed in 0..300 {
         let mut rng = fastrand::Rng::with_seed(seed);
@@ -115,16 +115,16 @@ fn a_crash_keeps_all_that_was_flushed_and_no_batch_in_part() {
         let mut log = create(&disk, rng.u64(1000..30_000));
         let mut appended = Vec::new();
         for life in 0..3 {
-            let mut under_way = None;
+            let mut in_flight = None;
             for _ in 0..rng.usize(..40) {
                 let count = rng.usize(1..9);
                 let first = append(&mut log, count, rng.usize(..900)).unwrap();
                 appended.push((first, first + count as Offset - 1));
                 match rng.u8(..8) {
                     0 => flush(&mut log).unwrap(),
-                    1 if under_way.is_none() => under_way = log.begin_flush(false),
+                    1 if in_flight.is_none() => in_flight = log.begin_flush(false),
                     2 => {
-                        if let Some(flush) = under_way.take() {
+                        if let Some(flush) = in_flight.take() {
                             finish(&mut log, flush).unwrap();
                         }
                     }
@@ -141,7 +141,10 @@ fn a_crash_keeps_all_that_was_flushed_and_no_batch_in_part() {
             cut += u64::from(torn > 0);
             log = opened;
             let found = all(&log, 4000).unwrap();
-            assert!(log.end() >= flushed, "seed {seed}, life {life}: lost");
+            assert!(
+                log.end_offset() >= flushed,
+                "seed {seed}, life {life}: lost"
+            );
             assert_eq!(found, appended[..found.len()], "seed {seed}, life {life}");
             appended = found;
         }
@@ -150,7 +153,7 @@ fn a_crash_keeps_all_that_was_flushed_and_no_batch_in_part() {
 }
 
 #[test]
-fn damage_to_what_was_vouched_for_is_no_torn_tail_even_after_a_power_loss() {
+fn damage_below_the_checkpoint_is_corruption_even_after_a_power_loss() {
     for seed in 0..500 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let disk = MemFs::default();
@@ -167,8 +170,8 @@ fn damage_to_what_was_vouched_for_is_no_torn_tail_even_after_a_power_loss() {
             disk.kill();
             log = open_with(&disk, 5000).unwrap().0;
         }
-        assert_eq!(log.vouched(), log.end());
-        log.divide(u64::MAX);
+        assert_eq!(log.checkpointed(), log.end_offset());
+        log.set_segment_bytes(u64::MAX);
         append(&mut log, 1, 10).unwrap();
         flush(&mut log).unwrap();
         disk.crash(&mut rng);
@@ -180,34 +183,34 @@ fn damage_to_what_was_vouched_for_is_no_torn_tail_even_after_a_power_loss() {
 }
 
 #[test]
-fn a_flush_that_began_before_a_cut_vouches_for_nothing() {
+fn a_flush_started_before_a_truncation_checkpoints_nothing() {
     let disk = MemFs::default();
     let mut log = create(&disk, 5000);
     append(&mut log, 1, 10).unwrap();
     append(&mut log, 1, 10).unwrap();
     let flush = log.begin_flush(true).unwrap();
-    log.cut(1, 0).unwrap();
+    log.truncate_to(1, 0).unwrap();
     finish(&mut log, flush).unwrap();
-    assert_eq!(log.vouched(), 1);
+    assert_eq!(log.checkpointed(), 1);
     disk.kill();
-    assert_eq!(open_with(&disk, 5000).unwrap().0.end(), 1);
+    assert_eq!(open_with(&disk, 5000).unwrap().0.end_offset(), 1);
 }
 
 #[test]
-fn a_disk_without_room_for_the_note_vouches_later() {
+fn a_full_disk_delays_the_checkpoint() {
     let disk = MemFs::default();
     let mut log = create(&disk, 5000);
     append(&mut log, 1, 10).unwrap();
-    for (room, vouched) in [(Some(0), 0), (None, 1)] {
+    for (room, checkpointed) in [(Some(0), 0), (None, 1)] {
         disk.fail_after(room);
         let flush = log.begin_flush(true).unwrap();
         finish(&mut log, flush).unwrap();
-        assert_eq!((log.flushed(), log.vouched()), (1, vouched));
+        assert_eq!((log.flushed(), log.checkpointed()), (1, checkpointed));
     }
 }
 
 #[test]
-fn a_log_that_is_as_short_again_as_when_it_was_closed_misses_the_rest() {
+fn a_stale_summary_does_not_hide_lost_records() {
     let disk = MemFs::default();
     let mut log = create(&disk, 5000);
     append(&mut log, 1, 10).unwrap();
@@ -222,11 +225,11 @@ fn a_log_that_is_as_short_again_as_when_it_was_closed_misses_the_rest() {
 }
 
 #[test]
-fn what_a_restart_knows_is_what_was_known() {
+fn recovery_restores_the_state_with_or_without_summaries() {
     let disk = MemFs::default();
     let mut log = create(&disk, 2000);
     for sequence in 0..40 {
-        let stamp = Stamp {
+        let stamp = ProducerStamp {
             producer: 5,
             epoch: 0,
             sequence,
@@ -236,11 +239,11 @@ fn what_a_restart_knows_is_what_was_known() {
             timestamp: 9,
             key: None,
         };
-        let batch = batch_of(&[record], stamp);
-        log.append(&Batch::first(&batch).unwrap(), sequence / 9, 0)
+        let batch = build_batch(&[record], stamp);
+        log.append(&Batch::parse(&batch).unwrap(), sequence / 9, 0)
             .unwrap();
     }
-    let (tail, finished) = (log.tail.clone(), log.finished.clone());
+    let (tail, finished) = (log.tail.clone(), log.closed.clone());
     assert!(finished.len() > 3);
     flush(&mut log).unwrap();
     for summaries_are_lost in [false, true] {
@@ -253,19 +256,22 @@ fn what_a_restart_knows_is_what_was_known() {
             }
         }
         let (log, torn) = open_with(&disk, 2000).unwrap();
-        assert_eq!((&log.tail, &log.finished, torn), (&tail, &finished, 0));
+        assert_eq!((&log.tail, &log.closed, torn), (&tail, &finished, 0));
     }
 }
 
 #[test]
-fn a_flipped_bit_is_told_and_never_served_nor_cut() {
+fn a_flipped_bit_is_reported_and_never_served_or_truncated() {
     let disk = MemFs::default();
     let mut log = create(&disk, 3000);
     for _ in 0..20 {
         append(&mut log, 2, 150).unwrap();
     }
     flush(&mut log).unwrap();
-    let batch_bytes = log.read(log.end() - 1, log.end(), 1, true).unwrap().len() as u64;
+    let batch_bytes = log
+        .read(log.end_offset() - 1, log.end_offset(), 1, true)
+        .unwrap()
+        .len() as u64;
     let whole = all(&log, 1000).unwrap();
     let files = log
         .segments()
@@ -302,7 +308,7 @@ proptest! {
     ) {
         let disk = MemFs::default();
         let mut log = create(&disk, 1000);
-        while log.finished.len() < 2 {
+        while log.closed.len() < 2 {
             append(&mut log, 2, 150).unwrap();
         }
         flush(&mut log).unwrap();
@@ -314,10 +320,10 @@ proptest! {
             disk.flip(&file, at.index(length.max(1)) as u64, bit);
         }
         let read = open_with(&disk, 1000).and_then(|(log, _)| {
-            let mut next = log.start();
-            while next < log.end() {
-                let read = log.read(next, log.end(), 1000, true)?;
-                let last = Batch::first(&read).unwrap().head.last_offset();
+            let mut next = log.start_offset();
+            while next < log.end_offset() {
+                let read = log.read(next, log.end_offset(), 1000, true)?;
+                let last = Batch::parse(&read).unwrap().header.last_offset();
                 assert!(last >= next, "a read at {next} ended at {last}");
                 next = last + 1;
             }
@@ -328,11 +334,11 @@ proptest! {
 }
 
 #[test]
-fn a_segment_that_is_gone_is_missed() {
+fn a_missing_segment_is_corruption() {
     for lost in 0..4 {
         let disk = MemFs::default();
         let mut log = create(&disk, 1000);
-        while log.finished.len() < 3 {
+        while log.closed.len() < 3 {
             append(&mut log, 1, 300).unwrap();
         }
         let base = log.segments().nth(lost).unwrap().base;
@@ -347,7 +353,7 @@ fn a_segment_that_is_gone_is_missed() {
 }
 
 #[test]
-fn what_is_old_or_too_much_goes() {
+fn retention_deletes_by_age_and_size() {
     let disk = MemFs::default();
     let mut log = create(&disk, 1000);
     for _ in 0..30 {
@@ -357,24 +363,28 @@ fn what_is_old_or_too_much_goes() {
         age: Some(10),
         bytes: None,
     };
-    log.retain(by_age, 3, 25).unwrap();
-    assert!(log.start() <= 3, "records above the limit are kept");
-    log.retain(by_age, 30, 25).unwrap();
-    assert!((10..=15).contains(&log.start()), "{}", log.start());
+    log.delete_old_segments(by_age, 3, 25).unwrap();
+    assert!(log.start_offset() <= 3, "records above the limit are kept");
+    log.delete_old_segments(by_age, 30, 25).unwrap();
+    assert!(
+        (10..=15).contains(&log.start_offset()),
+        "{}",
+        log.start_offset()
+    );
     let by_size = Retention {
         age: None,
         bytes: Some(3000),
     };
-    log.retain(by_size, 30, 25).unwrap();
+    log.delete_old_segments(by_size, 30, 25).unwrap();
     assert!((3000..4500).contains(&log.bytes()), "{}", log.bytes());
-    let start = log.start();
-    log.start_at(start + 1).unwrap();
+    let start = log.start_offset();
+    log.advance_start_offset(start + 1).unwrap();
     disk.kill();
     let mut log = open_with(&disk, 1000).unwrap().0;
-    assert_eq!((log.start(), log.end()), (start + 1, 30));
-    log.retain(by_age, 30, 1000).unwrap();
+    assert_eq!((log.start_offset(), log.end_offset()), (start + 1, 30));
+    log.delete_old_segments(by_age, 30, 1000).unwrap();
     assert_eq!(
-        (log.start(), log.end(), log.bytes()),
+        (log.start_offset(), log.end_offset(), log.bytes()),
         (30, 30, 0),
         "an idle log expires completely"
     );
@@ -382,29 +392,29 @@ fn what_is_old_or_too_much_goes() {
 }
 
 #[test]
-fn a_time_leads_to_its_first_record() {
+fn a_timestamp_lookup_finds_the_first_matching_record() {
     let disk = MemFs::default();
     let mut log = create(&disk, 100_000);
     for _ in 0..200 {
         append(&mut log, 7, 300).unwrap();
     }
-    log.start_at(20).unwrap();
+    log.advance_start_offset(20).unwrap();
     for time in [0, 20, 21, 700, 1399] {
         let offset = time.max(20);
-        let found = log.find(time).unwrap();
+        let found = log.find_by_timestamp(time).unwrap();
         assert_eq!(
             found,
-            Some(Found {
+            Some(TimestampAndOffset {
                 offset,
                 timestamp: offset
             })
         );
     }
-    assert_eq!(log.find(1400).unwrap(), None);
+    assert_eq!(log.find_by_timestamp(1400).unwrap(), None);
 }
 
 #[test]
-fn a_full_disk_ends_nothing_and_a_failed_flush_does() {
+fn a_full_disk_is_recoverable_and_a_failed_flush_is_not() {
     let disk = MemFs::default();
     let mut log = create(&disk, 100_000);
     append(&mut log, 1, 10).unwrap();
@@ -426,7 +436,7 @@ fn a_full_disk_ends_nothing_and_a_failed_flush_does() {
 }
 
 #[test]
-fn a_disk_without_room_for_a_segment_gets_one_later() {
+fn a_roll_is_retried_after_a_full_disk() {
     for room in [0, 10, 100, 200, 300] {
         let disk = MemFs::default();
         let mut log = create(&disk, 1000);
@@ -434,7 +444,10 @@ fn a_disk_without_room_for_a_segment_gets_one_later() {
         disk.fail_after(Some(room));
         for _ in 0..3 {
             assert!(append(&mut log, 1, 400).is_err());
-            assert!(append(&mut log, 1, 1).is_err(), "the segment must be rolled first");
+            assert!(
+                append(&mut log, 1, 1).is_err(),
+                "the segment must be rolled first"
+            );
         }
         disk.fail_after(None);
         append(&mut log, 1, 400).unwrap();
@@ -445,7 +458,7 @@ fn a_disk_without_room_for_a_segment_gets_one_later() {
 }
 
 #[test]
-fn what_is_cut_is_as_if_it_had_never_been_there() {
+fn truncated_records_leave_no_trace() {
     for seed in 0..60 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let disk = MemFs::default();
@@ -460,18 +473,22 @@ fn what_is_cut_is_as_if_it_had_never_been_there() {
                     flush(&mut log).unwrap();
                 }
             }
-            let under_way = log.begin_flush(false);
+            let in_flight = log.begin_flush(false);
             let at = rng.usize(..appended.len());
             let (first, last) = appended[at];
-            log.cut(rng.i64(first..=last), 0).unwrap();
+            log.truncate_to(rng.i64(first..=last), 0).unwrap();
             appended.truncate(at);
-            assert_eq!((log.end(), log.flushed()), (first, first));
+            assert_eq!((log.end_offset(), log.flushed()), (first, first));
             assert_eq!(all(&log, 1000).unwrap(), appended, "seed {seed}");
             append(&mut log, 1, 10).unwrap();
             appended.push((first, first));
-            if let Some(flush) = under_way {
+            if let Some(flush) = in_flight {
                 log.end_flush(flush, Ok(())).unwrap();
-                assert_eq!(log.flushed(), first, "seed {seed}: the flush predates the truncation");
+                assert_eq!(
+                    log.flushed(),
+                    first,
+                    "seed {seed}: the flush predates the truncation"
+                );
             }
             match rng.u8(..4) {
                 0 => disk.kill(),
@@ -488,7 +505,7 @@ fn what_is_cut_is_as_if_it_had_never_been_there() {
 }
 
 #[test]
-fn a_crash_while_it_is_cut_leaves_a_log() {
+fn a_crash_during_truncation_leaves_a_valid_prefix() {
     for seed in 0..300 {
         let mut rng = fastrand::Rng::with_seed(seed);
         let disk = MemFs::default();
@@ -500,10 +517,10 @@ fn a_crash_while_it_is_cut_leaves_a_log() {
         let whole = all(&log, 1000).unwrap();
         let to = rng.i64(0..20);
         disk.fail_after(Some(rng.u64(..200)));
-        let _ = log.cut(to, 0);
+        let _ = log.truncate_to(to, 0);
         disk.crash(&mut rng);
         let log = open_with(&disk, 1000).unwrap().0;
-        assert!((to..=20).contains(&log.end()), "seed {seed}");
+        assert!((to..=20).contains(&log.end_offset()), "seed {seed}");
         let found = all(&log, 1000).unwrap();
         assert_eq!(found, whole[..found.len()], "seed {seed}");
     }

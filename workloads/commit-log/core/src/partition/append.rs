@@ -1,9 +1,9 @@
 //! The leader's append path: validates and appends a producer's batch.
 
-use quorate_kafka::{BadBatch, Batch, ErrorCode};
+use quorate_kafka::{Batch, BatchError, ErrorCode};
 
-use super::{Partition, Until};
-use crate::log::MOST_UNPACKED;
+use super::{Acks, Partition};
+use crate::log::MAX_DECOMPRESSED_BYTES;
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
@@ -16,52 +16,52 @@ impl Partition {
     pub fn append(
         &mut self,
         records: &[u8],
-        until: Until,
+        until: Acks,
         now: Millis,
     ) -> Result<(Offset, Offset), ErrorCode> {
-        let lead = self.lead()?;
-        let (epoch, has_enough) = (lead.epoch, lead.has_enough());
+        let lead = self.leader_state()?;
+        let (epoch, has_enough) = (lead.epoch, lead.has_min_isr());
         let append_time = self.append_time(now);
         let log = self
             .log
             .as_mut()
             .map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
-        let batch = Batch::first(records).map_err(|bad| match bad {
-            BadBatch::Magic(_) => ErrorCode::INVALID_RECORD,
+        let batch = Batch::parse(records).map_err(|bad| match bad {
+            BatchError::Magic(_) => ErrorCode::INVALID_RECORD,
             _ => ErrorCode::CORRUPT_MESSAGE,
         })?;
-        let head = &batch.head;
-        let is_one = batch.bytes.len() == records.len() && batch.is_sound();
-        if !is_one || head.is_control() || head.is_transactional() {
+        let header = &batch.header;
+        let is_one = batch.bytes.len() == records.len() && batch.is_well_formed();
+        if !is_one || header.is_control() || header.is_transactional() {
             return Err(ErrorCode::INVALID_RECORD);
         }
-        if records.len() > self.most_bytes {
+        if records.len() > self.max_message_bytes {
             return Err(ErrorCode::MESSAGE_TOO_LARGE);
         }
-        if self.compacts.is_some() && !keyless(&batch).is_empty() {
+        if self.compaction.is_some() && !keyless(&batch).is_empty() {
             return Err(ErrorCode::INVALID_RECORD);
         }
-        if until == Until::Everywhere && !has_enough {
+        if until == Acks::All && !has_enough {
             return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
         }
-        let is_forgotten = planted!(ProducersForgotten) && log.last_epoch() != Some(epoch);
-        if !is_forgotten && let Some(last) = log.check_sequence(head)? {
-            return Ok((last - i64::from(head.last_delta), last + 1));
+        let is_forgotten = planted!(ProducerStateLost) && log.last_epoch() != Some(epoch);
+        if !is_forgotten && let Some(last) = log.check_sequence(header)? {
+            return Ok((last - i64::from(header.last_offset_delta), last + 1));
         }
-        let anew = match append_time {
-            Some(time) => Some(batch.appended_at(time)),
-            None => dated(&batch, now),
+        let rewritten = match append_time {
+            Some(time) => Some(batch.with_log_append_time(time)),
+            None => fill_max_timestamp(&batch, now),
         };
-        let anew = anew.as_deref().map(Batch::first).and_then(Result::ok);
-        let appended = log.append(&anew.unwrap_or(batch), epoch, now);
-        let end = log.end();
-        self.judged(appended).map(|first| (first, end))
+        let rewritten = rewritten.as_deref().map(Batch::parse).and_then(Result::ok);
+        let appended = log.append(&rewritten.unwrap_or(batch), epoch, now);
+        let end = log.end_offset();
+        self.check_storage(appended).map(|first| (first, end))
     }
 
     /// The indexes of the records that caused [`ErrorCode::INVALID_RECORD`]: a compacted topic rejects records without a key.
-    pub fn blamed(&self, records: &[u8]) -> Vec<i32> {
-        let batch = Batch::first(records).ok();
-        let batch = batch.filter(|_| self.compacts.is_some());
+    pub fn invalid_records(&self, records: &[u8]) -> Vec<i32> {
+        let batch = Batch::parse(records).ok();
+        let batch = batch.filter(|_| self.compaction.is_some());
         batch.map_or_else(Vec::new, |batch| keyless(&batch))
     }
 
@@ -73,21 +73,21 @@ impl Partition {
 
 /// A copy of the batch with its max timestamp filled in, if the header lacks it. Some clients leave that to the broker, and
 /// retention would delete such a batch at once.
-fn dated(batch: &Batch<'_>, now: Millis) -> Option<Vec<u8>> {
-    if batch.head.newest_timestamp >= batch.head.base_timestamp.max(0) {
+fn fill_max_timestamp(batch: &Batch<'_>, now: Millis) -> Option<Vec<u8>> {
+    if batch.header.max_timestamp >= batch.header.base_timestamp.max(0) {
         return None;
     }
     let mut newest = -1;
-    batch.each(MOST_UNPACKED, |record, _| {
+    batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
         newest = record.timestamp.max(newest)
     });
-    Some(batch.with_newest(if newest < 0 { now } else { newest }))
+    Some(batch.with_max_timestamp(if newest < 0 { now } else { newest }))
 }
 
 /// The indexes of the records without a key.
 fn keyless(batch: &Batch<'_>) -> Vec<i32> {
     let (mut keyless, mut place) = (Vec::new(), 0);
-    batch.each(MOST_UNPACKED, |record, _| {
+    batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
         if record.key.is_none() {
             keyless.push(place);
         }

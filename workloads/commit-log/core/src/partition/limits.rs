@@ -2,11 +2,11 @@
 
 use std::ops::RangeInclusive;
 
-use quorate_kafka::{Batch, BatchHead, ErrorCode};
+use quorate_kafka::{Batch, BatchHeader, ErrorCode};
 
 use super::Partition;
 use crate::Millis;
-use crate::log::MOST_UNPACKED;
+use crate::log::MAX_DECOMPRESSED_BYTES;
 use crate::settings::TopicSettings;
 use crate::topic_configs::TIMESTAMP_AFTER_MAX_MS;
 
@@ -32,7 +32,7 @@ impl RecordLimits {
                 .unwrap_or(TIMESTAMP_AFTER_MAX_MS),
             max_decompressed: settings
                 .number("max.decompressed.message.bytes")
-                .filter(|bytes| *bytes < MOST_UNPACKED),
+                .filter(|bytes| *bytes < MAX_DECOMPRESSED_BYTES),
         }
     }
 }
@@ -48,8 +48,8 @@ impl Partition {
         records: &[u8],
         now: RangeInclusive<Millis>,
     ) -> Result<(), ErrorCode> {
-        self.lead()?;
-        let (Ok(head), limits) = (BatchHead::read(records), self.record_limits) else {
+        self.leader_state()?;
+        let (Ok(header), limits) = (BatchHeader::read(records), self.record_limits) else {
             return Ok(());
         };
         let earliest = limits
@@ -58,18 +58,18 @@ impl Partition {
         let valid = earliest..=now.end().saturating_add(limits.max_after);
         let is_timely =
             |time| self.has_append_time || time == NO_TIMESTAMP || valid.contains(&time);
-        let max_bytes = limits.max_decompressed.filter(|_| head.is_compressed());
+        let max_bytes = limits.max_decompressed.filter(|_| header.is_compressed());
         // Retention goes by the header. The records are read only if the header has no maximum, or another limit is set.
-        let has_maximum = head.newest_timestamp >= head.base_timestamp.max(0);
-        let mut are_timely = is_timely(head.newest_timestamp);
+        let has_maximum = header.max_timestamp >= header.base_timestamp.max(0);
+        let mut are_timely = is_timely(header.max_timestamp);
         if are_timely && has_maximum && limits.max_before.is_none() && max_bytes.is_none() {
             return Ok(());
         }
-        let Ok(batch) = Batch::first(records) else {
+        let Ok(batch) = Batch::parse(records) else {
             return Ok(());
         };
         let mut largest = 0;
-        let is_read = batch.each(MOST_UNPACKED, |record, bytes| {
+        let is_read = batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, bytes| {
             are_timely &= is_timely(record.timestamp);
             largest = largest.max(bytes.len());
         });

@@ -1,14 +1,14 @@
 //! A local partition replica: its log, its role as leader or follower, and its delayed operations.
 
 mod append;
-mod lead;
+mod browse;
+mod divergence;
+mod leader;
 mod limits;
-mod look;
-mod parted;
+mod purgatory;
 mod scrub;
 #[cfg(test)]
 mod tests;
-mod waiting;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,15 +18,15 @@ use quorate_kafka::{Batch, ErrorCode};
 use quorate_store::LogError;
 
 use crate::clients::Ticket;
-use crate::cluster::{Keepers, Piece, Position, Step};
-use crate::log::{Clean, Compaction, Fetched, Flush, Found, Log, Retention};
+use crate::cluster::{PartitionData, PartitionState, ReplicaAction, ReplicaPosition};
+use crate::log::{CleanJob, Compaction, Fetched, Flush, Log, Retention, TimestampAndOffset};
 use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, Offset};
-use lead::Lead;
+use leader::LeaderState;
 use limits::RecordLimits;
 
-pub use waiting::{Place, Progress, Until, Waiting};
+pub use purgatory::{Acks, Completed, Purgatory, ResponseSlot};
 
 /// A topic that does not wait for fsync is flushed after this many bytes. That bounds the blocking sync of a segment roll.
 const UNFLUSHED_BYTES: u64 = 4 << 20;
@@ -37,9 +37,9 @@ enum Role {
     /// No leader is known.
     Idle,
     /// It accepts produce requests.
-    Leads(Lead),
+    Leader(LeaderState),
     /// It replicates from the leader.
-    Follows { leader: i32, epoch: i32 },
+    Follower { leader: i32, epoch: i32 },
 }
 
 /// A partition replica on this broker.
@@ -50,13 +50,13 @@ pub struct Partition {
     /// The revision of the last partition state applied.
     revision: i64,
     /// The highest high watermark that any leader has reported.
-    told: Offset,
+    known_high_watermark: Offset,
     /// Local records below this offset are committed and identical on all replicas.
-    settled: Offset,
+    committed_end: Offset,
     /// `max.message.bytes`.
-    most_bytes: usize,
+    max_message_bytes: usize,
     /// The compaction policy of a compacted topic.
-    compacts: Option<Compaction>,
+    compaction: Option<Compaction>,
     /// `segment.ms`.
     segment_age: Millis,
     /// When a segment was last closed for its age.
@@ -68,7 +68,7 @@ pub struct Partition {
     has_append_time: bool,
     /// When the last full scrub finished.
     scrubbed: Option<Millis>,
-    waiting: Waiting,
+    purgatory: Purgatory,
 }
 
 impl Partition {
@@ -78,17 +78,17 @@ impl Partition {
             log,
             role: Role::Idle,
             revision: -1,
-            told: 0,
-            settled: 0,
-            most_bytes: 0,
-            compacts: None,
+            known_high_watermark: 0,
+            committed_end: 0,
+            max_message_bytes: 0,
+            compaction: None,
             segment_age: Millis::MAX,
             rolled_at: Millis::MIN,
             record_limits: RecordLimits::of(&TopicSettings::default()),
             is_unflushed: false,
             has_append_time: false,
             scrubbed: None,
-            waiting: Waiting::default(),
+            purgatory: Purgatory::default(),
         }
     }
 
@@ -96,38 +96,38 @@ impl Partition {
     pub fn assign(
         &mut self,
         own: i32,
-        keepers: &Keepers,
-        least: usize,
+        partition_state: &PartitionState,
+        min_isr: usize,
         settings: &TopicSettings,
     ) -> bool {
-        if keepers.revision == self.revision {
+        if partition_state.revision == self.revision {
             return false;
         }
-        self.revision = keepers.revision;
+        self.revision = partition_state.revision;
         // Keep the high watermark, in case this broker leads again before it learns a newer one.
         let acknowledged = self.high_watermark().unwrap_or(0);
-        self.told = self.told.max(acknowledged);
-        self.settled = self.settled.max(acknowledged);
-        self.most_bytes = settings.max_message_bytes;
+        self.known_high_watermark = self.known_high_watermark.max(acknowledged);
+        self.committed_end = self.committed_end.max(acknowledged);
+        self.max_message_bytes = settings.max_message_bytes;
         self.is_unflushed = settings.is_unflushed;
         self.has_append_time = settings.has_append_time;
-        self.compacts = settings.compaction();
+        self.compaction = settings.compaction();
         self.segment_age = settings.segment_age();
         self.record_limits = RecordLimits::of(settings);
         if let Ok(log) = &mut self.log {
-            log.divide(settings.segment_bytes);
+            log.set_segment_bytes(settings.segment_bytes);
         }
-        let Keepers { leader, epoch, .. } = *keepers;
+        let PartitionState { leader, epoch, .. } = *partition_state;
         match &mut self.role {
-            Role::Leads(lead) if (leader, epoch) == (own, lead.epoch) => {
-                lead.update(keepers, least);
+            Role::Leader(lead) if (leader, epoch) == (own, lead.epoch) => {
+                lead.update(partition_state, min_isr);
             }
             role if leader == own => {
-                let first = self.log.as_ref().map_or(0, Log::end);
-                *role = Role::Leads(Lead::new(keepers, least, first));
+                let first = self.log.as_ref().map_or(0, Log::end_offset);
+                *role = Role::Leader(LeaderState::new(partition_state, min_isr, first));
             }
-            role if leader == Keepers::NOBODY => *role = Role::Idle,
-            role => *role = Role::Follows { leader, epoch },
+            role if leader == PartitionState::NO_LEADER => *role = Role::Idle,
+            role => *role = Role::Follower { leader, epoch },
         }
         true
     }
@@ -148,7 +148,7 @@ impl Partition {
     /// # Errors
     /// This broker is not the leader.
     pub fn epoch(&self) -> Result<i32, ErrorCode> {
-        self.lead().map(|lead| lead.epoch)
+        self.leader_state().map(|lead| lead.epoch)
     }
 
     /// The high watermark: records below it are committed and readable.
@@ -156,7 +156,7 @@ impl Partition {
     /// # Errors
     /// This broker is not the leader, or has not established the high watermark yet. Clients then refresh their metadata.
     pub fn high_watermark(&self) -> Result<Offset, ErrorCode> {
-        let known = self.lead()?.high_watermark();
+        let known = self.leader_state()?.high_watermark();
         known.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
@@ -164,17 +164,21 @@ impl Partition {
     /// last one that it learned as a follower.
     fn readable(&self, from: Offset) -> Result<Offset, ErrorCode> {
         // After an unclean election the leader may have less than was acknowledged.
-        let told = self.told.min(self.log.as_ref().map_or(self.told, Log::end));
+        let told = self.known_high_watermark.min(
+            self.log
+                .as_ref()
+                .map_or(self.known_high_watermark, Log::end_offset),
+        );
         match self.high_watermark() {
-            Err(_) if self.lead().is_ok() && from < told => Ok(told),
+            Err(_) if self.leader_state().is_ok() && from < told => Ok(told),
             known => known,
         }
     }
 
     /// Whether the high watermark covers all records that earlier leaders acknowledged.
-    pub fn is_settled(&self) -> bool {
-        let lead = self.lead().ok();
-        lead.is_some_and(|lead| lead.high_watermark() >= Some(lead.first()))
+    pub fn has_committed_previous_epochs(&self) -> bool {
+        let lead = self.leader_state().ok();
+        lead.is_some_and(|lead| lead.high_watermark() >= Some(lead.epoch_start_offset()))
     }
 
     /// Its log.
@@ -207,21 +211,27 @@ impl Partition {
     }
 
     /// Parks a request in the purgatory until the records below `end` satisfy `acks`. Returns false if they already do.
-    pub fn wait(&mut self, end: Offset, until: Until, ticket: Ticket, place: Place) -> bool {
+    pub fn delay_until_acked(
+        &mut self,
+        end: Offset,
+        until: Acks,
+        ticket: Ticket,
+        place: ResponseSlot,
+    ) -> bool {
         let reached = match until {
-            Until::OnDisk => self.log.as_ref().ok().map(|log| self.kept(log)),
-            Until::Everywhere => self.high_watermark().ok(),
+            Acks::Leader => self.log.as_ref().ok().map(|log| self.acked_locally(log)),
+            Acks::All => self.high_watermark().ok(),
         };
         let waits = reached < Some(end);
         if waits {
-            self.waiting.wait(end, until, ticket, place);
+            self.purgatory.wait(end, until, ticket, place);
         }
         waits
     }
 
     /// Registers or removes a delayed fetch, which is woken when the high watermark advances.
     pub fn watch(&mut self, ticket: Ticket, watches: bool) {
-        self.waiting.watch(ticket, watches);
+        self.purgatory.watch(ticket, watches);
     }
 
     /// Whether the topic acknowledges without an fsync.
@@ -230,56 +240,56 @@ impl Partition {
     }
 
     /// Whether some records need a flush before they can be acknowledged.
-    pub fn wants_flush(&self) -> bool {
+    pub fn needs_flush(&self) -> bool {
         let log = self.log.as_ref();
-        log.is_ok_and(|log| self.kept(log) < log.end())
+        log.is_ok_and(|log| self.acked_locally(log) < log.end_offset())
     }
 
-    fn vouches(&self) -> bool {
-        !self.is_unflushed && self.lead().is_ok_and(Lead::is_alone)
+    fn must_checkpoint(&self) -> bool {
+        !self.is_unflushed && self.leader_state().is_ok_and(LeaderState::is_sole_isr)
     }
 
     /// The offset up to which this replica counts toward acknowledgements.
-    fn kept(&self, log: &Log) -> Offset {
+    fn acked_locally(&self, log: &Log) -> Offset {
         match self.is_unflushed {
-            true => log.end(),
-            false if self.vouches() => log.vouched(),
+            true => log.end_offset(),
+            false if self.must_checkpoint() => log.checkpointed(),
             false => log.flushed(),
         }
     }
 
     /// See [`Log::begin_flush`].
     pub fn begin_flush(&mut self) -> Option<Flush> {
-        let vouches = self.vouches();
+        let checkpoints = self.must_checkpoint();
         let log = self.log.as_mut().ok()?;
         if self.is_unflushed && log.unflushed_bytes() < UNFLUSHED_BYTES {
             return None;
         }
-        log.begin_flush(vouches)
+        log.begin_flush(checkpoints)
     }
 
     /// See [`Log::end_flush`].
-    pub fn end_flush(&mut self, flush: Flush, became: io::Result<()>) {
+    pub fn end_flush(&mut self, flush: Flush, result: io::Result<()>) {
         if let Ok(log) = &mut self.log
-            && let Err(error) = log.end_flush(flush, became)
+            && let Err(error) = log.end_flush(flush, result)
         {
             self.log = Err(error);
         }
     }
 
     /// Advances the high watermark and returns the delayed operations that can complete.
-    pub fn progress(&mut self) -> Progress {
+    pub fn complete_delayed(&mut self) -> Completed {
         let flushed = match &self.log {
-            Ok(log) if planted!(AcknowledgedBeforeFlush) => log.end(),
-            Ok(log) => self.kept(log),
-            Err(_) => return self.waiting.give_up(ErrorCode::KAFKA_STORAGE_ERROR),
+            Ok(log) if planted!(AcknowledgedBeforeFlush) => log.end_offset(),
+            Ok(log) => self.acked_locally(log),
+            Err(_) => return self.purgatory.fail_all(ErrorCode::KAFKA_STORAGE_ERROR),
         };
-        let Role::Leads(lead) = &mut self.role else {
-            return self.waiting.give_up(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        let Role::Leader(lead) = &mut self.role else {
+            return self.purgatory.fail_all(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         };
-        let is_further = lead.advance(flushed);
+        let is_further = lead.advance_high_watermark(flushed);
         let everywhere = lead.high_watermark();
-        self.waiting.end(flushed, everywhere, is_further)
+        self.purgatory.complete(flushed, everywhere, is_further)
     }
 
     /// [`Log::read`] up to the high watermark.
@@ -289,16 +299,16 @@ impl Partition {
     pub fn read(
         &mut self,
         from: Offset,
-        most: usize,
+        max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Bytes, ErrorCode> {
         let limit = self.readable(from)?;
         let log = self.log()?;
-        if from < log.start() || from > log.end() {
+        if from < log.start_offset() || from > log.end_offset() {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
-        let read = log.read(from, limit, most, at_least_one);
-        self.judged(read)
+        let read = log.read(from, limit, max_bytes, at_least_one);
+        self.check_storage(read)
     }
 
     /// [`Log::fetch`] up to the high watermark.
@@ -313,35 +323,39 @@ impl Partition {
     ) -> Result<Fetched, ErrorCode> {
         let limit = self.readable(from)?;
         let log = self.log()?;
-        if from < log.start() || from > log.end() {
+        if from < log.start_offset() || from > log.end_offset() {
             return Err(ErrorCode::OFFSET_OUT_OF_RANGE);
         }
         let fetched = log.fetch(from, limit, max_bytes, at_least_one);
-        self.judged(fetched)
+        self.check_storage(fetched)
     }
 
     /// The first committed record with the largest timestamp.
     ///
     /// # Errors
     /// This broker does not lead, or the log cannot be read.
-    pub fn find_max_timestamp(&mut self) -> Result<Option<Found>, ErrorCode> {
+    pub fn find_max_timestamp(&mut self) -> Result<Option<TimestampAndOffset>, ErrorCode> {
         let limit = self.high_watermark()?;
         // Usually the largest timestamp in the index belongs to a readable record.
-        if let Some(found) = self.find(self.log()?.newest().max(0))? {
+        if let Some(found) = self.find_by_timestamp(self.log()?.max_indexed_timestamp().max(0))? {
             return Ok(Some(found));
         }
         let max = self.log()?.max_timestamp(limit);
-        self.judged(max)?.map_or(Ok(None), |time| self.find(time))
+        self.check_storage(max)?
+            .map_or(Ok(None), |time| self.find_by_timestamp(time))
     }
 
     /// [`Log::find_by_timestamp`] among the committed records.
     ///
     /// # Errors
     /// The data cannot be read.
-    pub fn find(&mut self, time: Millis) -> Result<Option<Found>, ErrorCode> {
+    pub fn find_by_timestamp(
+        &mut self,
+        time: Millis,
+    ) -> Result<Option<TimestampAndOffset>, ErrorCode> {
         let limit = self.high_watermark()?;
-        let found = self.log()?.find(time);
-        let found = self.judged(found)?;
+        let found = self.log()?.find_by_timestamp(time);
+        let found = self.check_storage(found)?;
         Ok(found.filter(|found| found.offset < limit))
     }
 
@@ -353,7 +367,7 @@ impl Partition {
             && self.rolled_at < time
         {
             let rolled = log.roll_if_older(time);
-            if self.judged(rolled) == Ok(true) {
+            if self.check_storage(rolled) == Ok(true) {
                 self.rolled_at = now;
                 return true;
             }
@@ -362,34 +376,34 @@ impl Partition {
     }
 
     /// Applies retention on the leader. Followers adopt the leader's log start offset.
-    pub fn retain(&mut self, keep: Retention, now: Millis) {
+    pub fn delete_old_segments(&mut self, keep: Retention, now: Millis) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
-            let retained = log.retain(keep, limit, now);
+            let retained = log.delete_old_segments(keep, limit, now);
             if !log.is_usable() {
-                let _ = self.judged(retained);
+                let _ = self.check_storage(retained);
             }
         }
     }
 
     /// [`Log::begin_clean`] on the committed records only. Each replica compacts independently.
-    pub fn begin_clean(&mut self, now: Millis) -> Option<Clean> {
-        let policy = self.compacts?;
-        let limit = self.high_watermark().unwrap_or(self.settled);
-        let begun = self.log.as_mut().ok()?.begin_clean(limit, policy, now);
-        self.judged(begun).ok().flatten()
+    pub fn begin_clean(&mut self, now: Millis) -> Option<CleanJob> {
+        let policy = self.compaction?;
+        let limit = self.high_watermark().unwrap_or(self.committed_end);
+        let started = self.log.as_mut().ok()?.begin_clean(limit, policy, now);
+        self.check_storage(started).ok().flatten()
     }
 
     /// See [`Log::end_clean`].
-    pub fn end_clean(&mut self, clean: Clean, became: Result<(), LogError>) -> Option<Clean> {
-        let ended = self.log.as_mut().ok()?.end_clean(clean, became);
-        self.judged(ended).ok().flatten()
+    pub fn end_clean(&mut self, clean: CleanJob, result: Result<(), LogError>) -> Option<CleanJob> {
+        let ended = self.log.as_mut().ok()?.end_clean(clean, result);
+        self.check_storage(ended).ok().flatten()
     }
 
     /// [`Log::advance_start_offset`], at most to the high watermark.
-    pub fn start_at(&mut self, start: Offset) {
+    pub fn advance_start_offset(&mut self, start: Offset) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
             // On an I/O error the log start offset stays unchanged.
-            let _ = log.start_at(start.min(limit));
+            let _ = log.advance_start_offset(start.min(limit));
         }
     }
 
@@ -397,9 +411,11 @@ impl Partition {
     ///
     /// # Errors
     /// This broker is not the leader, or the log is offline.
-    pub fn begins(&self) -> Result<Offset, ErrorCode> {
-        let (lead, own) = (self.lead()?, self.log()?.start());
-        Ok(lead.least_start().map_or(own, |least| least.min(own)))
+    pub fn low_watermark(&self) -> Result<Offset, ErrorCode> {
+        let (lead, own) = (self.leader_state()?, self.log()?.start_offset());
+        Ok(lead
+            .min_follower_start_offset()
+            .map_or(own, |min_isr| min_isr.min(own)))
     }
 
     /// Closes the log cleanly, so that the next start is fast.
@@ -413,66 +429,76 @@ impl Partition {
     /// The leader, if this broker is a follower.
     pub fn leader(&self) -> Option<i32> {
         match self.role {
-            Role::Follows { leader, .. } => Some(leader),
+            Role::Follower { leader, .. } => Some(leader),
             _ => None,
         }
     }
 
     /// This follower's position, to report to the leader.
-    pub fn position(&self, topic: u128, index: i32) -> Option<Position> {
-        let (Role::Follows { epoch, .. }, Ok(log)) = (&self.role, &self.log) else {
+    pub fn position(&self, topic: u128, index: i32) -> Option<ReplicaPosition> {
+        let (Role::Follower { epoch, .. }, Ok(log)) = (&self.role, &self.log) else {
             return None;
         };
-        Some(Position {
+        Some(ReplicaPosition {
             topic,
             index,
             epoch: *epoch,
             revision: self.revision,
-            start: log.start(),
-            end: log.end(),
+            start: log.start_offset(),
+            end: log.end_offset(),
             last_epoch: log.last_epoch().unwrap_or(-1),
             flushed: log.flushed(),
-            acknowledged: self.told,
-            forgotten: log.forgotten(),
+            high_watermark: self.known_high_watermark,
+            tombstone_horizon: log.tombstone_horizon(),
         })
     }
 
     /// Applies replication data from the leader. Returns whether a flush may be needed.
-    pub fn take(&mut self, from: i32, piece: Piece, now: Millis) -> bool {
-        let (Role::Follows { leader, epoch }, Ok(log)) = (&self.role, &mut self.log) else {
+    pub fn apply_from_leader(&mut self, from: i32, piece: PartitionData, now: Millis) -> bool {
+        let (Role::Follower { leader, epoch }, Ok(log)) = (&self.role, &mut self.log) else {
             return false;
         };
         if (from, piece.epoch) != (*leader, *epoch) {
             return false;
         }
-        self.told = self.told.max(piece.acknowledged);
+        self.known_high_watermark = self.known_high_watermark.max(piece.high_watermark);
         // The leader sends batches only to a follower whose log is a prefix of its own.
-        let agrees = matches!(piece.step, Step::Append(_));
-        let taken = match piece.step {
-            Step::Append(batches) => take_all(log, &batches, piece.epoch, now),
-            Step::Cut(common) => parted::cut(log, &common, now),
-            Step::BeginAnew(first) => {
-                let begun = log.begin_anew(first, now);
-                begun.and_then(|()| log.forget(piece.forgotten))
+        let agrees = matches!(piece.action, ReplicaAction::Append(_));
+        let taken = match piece.action {
+            ReplicaAction::Append(batches) => append_as_follower(log, &batches, piece.epoch, now),
+            ReplicaAction::Truncate(common) => divergence::truncate_to_epoch(log, &common, now),
+            ReplicaAction::TruncateFully(first) => {
+                let started = log.truncate_fully(first, now);
+                started.and_then(|()| log.raise_tombstone_horizon(piece.tombstone_horizon))
             }
         };
-        let taken = taken.and_then(|()| log.start_at(piece.start.min(log.end())));
+        let taken =
+            taken.and_then(|()| log.advance_start_offset(piece.start.min(log.end_offset())));
         if agrees {
-            self.settled = self.settled.max(piece.acknowledged.min(log.end()));
-        } else if log.end() < self.settled {
+            self.committed_end = self
+                .committed_end
+                .max(piece.high_watermark.min(log.end_offset()));
+        } else if log.end_offset() < self.committed_end {
             // Acknowledged records were truncated. After an unclean election their offsets are used again.
-            (self.told, self.settled) = (piece.acknowledged, log.end());
+            (self.known_high_watermark, self.committed_end) =
+                (piece.high_watermark, log.end_offset());
         }
         // A full disk is temporary: the follower fetches the data again.
         if !log.is_usable() {
-            let _ = self.judged(taken);
+            let _ = self.check_storage(taken);
         }
         true
     }
 
     /// Records a follower's position. Returns whether the leader has something to send it.
-    pub fn hear(&mut self, from: i32, session: i64, mut position: Position, now: Millis) -> bool {
-        let (Role::Leads(lead), Ok(log)) = (&mut self.role, &self.log) else {
+    pub fn update_follower(
+        &mut self,
+        from: i32,
+        session: i64,
+        mut position: ReplicaPosition,
+        now: Millis,
+    ) -> bool {
+        let (Role::Leader(lead), Ok(log)) = (&mut self.role, &self.log) else {
             return false;
         };
         if position.epoch != lead.epoch {
@@ -482,78 +508,88 @@ impl Partition {
         if self.is_unflushed {
             position.flushed = position.end;
         }
-        let agrees = parted::parted(log, &position).is_none();
+        let agrees = divergence::find_divergence(log, &position).is_none();
         // The high watermark travels with the next batch. Without one, it is sent when the follower repeats its position.
-        let knows_less = Some(position.acknowledged) < lead.high_watermark();
-        let lacks = !agrees || knows_less || lacks(log, &position);
-        lead.hear(from, session, position, agrees, log.end(), now);
+        let knows_less = Some(position.high_watermark) < lead.high_watermark();
+        let lacks = !agrees || knows_less || is_behind(log, &position);
+        lead.update_follower(from, session, position, agrees, log.end_offset(), now);
         lacks
     }
 
     /// The followers that are behind.
-    pub fn behind(&self) -> Vec<i32> {
-        let (Role::Leads(lead), Ok(log)) = (&self.role, &self.log) else {
+    pub fn lagging_followers(&self) -> Vec<i32> {
+        let (Role::Leader(lead), Ok(log)) = (&self.role, &self.log) else {
             return Vec::new();
         };
-        let others = lead.others().filter(|(_, position)| lacks(log, position));
+        let others = lead
+            .follower_positions()
+            .filter(|(_, position)| is_behind(log, position));
         others.map(|(broker, _)| broker).collect()
     }
 
     /// The next replication data for a follower, within the size limit unless a single batch is larger.
-    pub fn feed(&mut self, to: i32, most: usize) -> Option<Piece> {
-        let (Role::Leads(lead), Ok(log)) = (&self.role, &self.log) else {
+    pub fn read_for_follower(&mut self, to: i32, max_bytes: usize) -> Option<PartitionData> {
+        let (Role::Leader(lead), Ok(log)) = (&self.role, &self.log) else {
             return None;
         };
         let position = lead.position(to)?;
-        let piece = Piece {
+        let piece = PartitionData {
             epoch: lead.epoch,
-            start: log.start(),
-            acknowledged: lead.high_watermark().unwrap_or(0),
-            forgotten: log.forgotten(),
-            ..Piece::default()
+            start: log.start_offset(),
+            high_watermark: lead.high_watermark().unwrap_or(0),
+            tombstone_horizon: log.tombstone_horizon(),
+            ..PartitionData::default()
         };
-        if let Some(step) = parted::parted(log, position) {
-            return Some(Piece { step, ..piece });
+        if let Some(step) = divergence::find_divergence(log, position) {
+            return Some(PartitionData {
+                action: step,
+                ..piece
+            });
         }
-        let read = log.read(position.end, log.end(), most, true);
-        let step = Step::Append(self.judged(read).ok()?);
-        Some(Piece { step, ..piece })
+        let read = log.read(position.end, log.end_offset(), max_bytes, true);
+        let step = ReplicaAction::Append(self.check_storage(read).ok()?);
+        Some(PartitionData {
+            action: step,
+            ..piece
+        })
     }
 
     /// See [`LeaderState::propose_isr`]. The first element is the leader epoch.
-    pub fn wish(
+    pub fn propose_isr(
         &mut self,
         lag: Millis,
         now: Millis,
         is_live: impl Fn(i32) -> bool,
     ) -> Option<(i32, i64, BTreeMap<i32, i64>)> {
-        let (Role::Leads(lead), Ok(log)) = (&mut self.role, &self.log) else {
+        let (Role::Leader(lead), Ok(log)) = (&mut self.role, &self.log) else {
             return None;
         };
-        let vouched = match self.is_unflushed {
-            true => log.end(),
-            false => log.vouched(),
+        let checkpointed = match self.is_unflushed {
+            true => log.end_offset(),
+            false => log.checkpointed(),
         };
-        let (revision, in_sync) = lead.wish(log.end(), vouched, lag, now, is_live)?;
-        Some((lead.epoch, revision, in_sync))
+        let (revision, isr) =
+            lead.propose_isr(log.end_offset(), checkpointed, lag, now, is_live)?;
+        Some((lead.epoch, revision, isr))
     }
 
     /// Whether an ISR change must clear the ELR and the unverified set before more is acknowledged.
-    pub fn has_rivals(&self) -> bool {
-        self.lead().is_ok_and(Lead::has_rivals)
+    pub fn has_candidates_outside_isr(&self) -> bool {
+        self.leader_state()
+            .is_ok_and(LeaderState::has_candidates_outside_isr)
     }
 
-    fn lead(&self) -> Result<&Lead, ErrorCode> {
+    fn leader_state(&self) -> Result<&LeaderState, ErrorCode> {
         match &self.role {
-            Role::Leads(lead) => Ok(lead),
+            Role::Leader(lead) => Ok(lead),
             _ => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
         }
     }
 
     /// Maps a log error to `KAFKA_STORAGE_ERROR`. Corruption or an unusable log takes the replica offline; a full disk does not.
-    fn judged<T>(&mut self, result: Result<T, LogError>) -> Result<T, ErrorCode> {
+    fn check_storage<T>(&mut self, result: Result<T, LogError>) -> Result<T, ErrorCode> {
         result.map_err(|error| {
-            let is_damage = error.is_damage() && !planted!(LivesWithDamage);
+            let is_damage = error.is_damage() && !planted!(CorruptReplicaStaysOnline);
             if is_damage || self.log.as_ref().is_ok_and(|log| !log.is_usable()) {
                 self.log = Err(error);
             }
@@ -563,33 +599,38 @@ impl Partition {
 }
 
 /// Whether a non-divergent follower is behind in its log end offset or log start offset.
-fn lacks(log: &Log, follower: &Position) -> bool {
-    follower.end < log.end() || follower.start < log.start()
+fn is_behind(log: &Log, follower: &ReplicaPosition) -> bool {
+    follower.end < log.end_offset() || follower.start < log.start_offset()
 }
 
 /// Appends replicated batches unchanged. Skips those already present, and stops at the first gap or epoch mismatch.
-fn take_all(log: &mut Log, batches: &[u8], epoch: i32, now: Millis) -> Result<(), LogError> {
+fn append_as_follower(
+    log: &mut Log,
+    batches: &[u8],
+    epoch: i32,
+    now: Millis,
+) -> Result<(), LogError> {
     let mut rest = batches;
-    while let Ok(batch) = Batch::first(rest) {
+    while let Ok(batch) = Batch::parse(rest) {
         rest = &rest[batch.bytes.len()..];
-        let head = &batch.head;
-        let follows = head.leader_epoch >= log.last_epoch().unwrap_or(0);
-        if head.last_offset() < log.end() {
+        let header = &batch.header;
+        let follows = header.leader_epoch >= log.last_epoch().unwrap_or(0);
+        if header.last_offset() < log.end_offset() {
             continue;
         }
         // An empty batch from compaction can span offsets that are partly present here.
-        let is_here = head.count == 0 && head.base_offset < log.end();
+        let is_here = header.count == 0 && header.base_offset < log.end_offset();
         let rest_of_it = is_here.then(|| {
-            let later = head.at(log.end(), head.leader_epoch);
-            later.up_to(head.last_offset()).hollow()
+            let later = header.at(log.end_offset(), header.leader_epoch);
+            later.spanning_to(header.last_offset()).empty_batch()
         });
-        let rest_of_it = rest_of_it.as_deref().map(Batch::first);
+        let rest_of_it = rest_of_it.as_deref().map(Batch::parse);
         let batch = rest_of_it.and_then(Result::ok).unwrap_or(batch);
-        let head = &batch.head;
-        if head.base_offset != log.end() || !follows || head.leader_epoch > epoch {
+        let header = &batch.header;
+        if header.base_offset != log.end_offset() || !follows || header.leader_epoch > epoch {
             break;
         }
-        log.append(&batch, head.leader_epoch, now)?;
+        log.append(&batch, header.leader_epoch, now)?;
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use crate::{Millis, Offset};
 
 impl Partition {
     /// Whether no full scrub has finished since that time.
-    pub fn is_to_be_scrubbed(&self, since: Millis) -> bool {
+    pub fn needs_scrub(&self, since: Millis) -> bool {
         self.scrubbed.is_none_or(|last| last < since)
     }
 
@@ -23,6 +23,6 @@ impl Partition {
     /// See [`Log::end_scrub`](crate::log::Log::end_scrub). Corruption takes the replica offline.
     pub fn end_scrub(&mut self, scrub: &Scrub, now: Millis) -> Option<Offset> {
         let ended = self.log.as_mut().ok()?.end_scrub(scrub, now);
-        self.judged(ended).ok()
+        self.check_storage(ended).ok()
     }
 }

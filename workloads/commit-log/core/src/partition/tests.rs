@@ -3,85 +3,92 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use quorate_kafka::{NewRecord, Stamp, batch_of};
+use quorate_kafka::{NewRecord, ProducerStamp, build_batch};
 use quorate_store::{Disk, MemFs};
 
 use super::*;
 
 /// The state of a partition with three replicas and this leader and ISR.
-fn keepers(leader: i32, in_sync: &[i32]) -> Keepers {
-    Keepers {
+fn state_with(leader: i32, isr: &[i32]) -> PartitionState {
+    PartitionState {
         replicas: vec![0, 1, 2],
-        in_sync: in_sync.iter().copied().collect(),
+        isr: isr.iter().copied().collect(),
         leader,
         epoch: leader + 1,
         revision: leader.into(),
-        ..Keepers::default()
+        ..PartitionState::default()
     }
 }
 
 fn flush(partition: &mut Partition) {
     let mut flush = partition.begin_flush().unwrap();
-    let became = flush.run();
-    partition.end_flush(flush, became);
-    partition.progress();
+    let result = flush.run();
+    partition.end_flush(flush, result);
+    partition.complete_delayed();
 }
 
 /// Broker 1 as a follower of broker 0, with three flushed records and a known high watermark of 2.
-fn follower(least: usize) -> Partition {
+fn follower(min_isr: usize) -> Partition {
     let disk: Disk = Arc::new(MemFs::default());
     Log::create(&disk, Path::new("a"), 0).unwrap();
     let log = Log::open(disk, "a".into(), 4000, 0).map(|(log, _)| log);
     let mut partition = Partition::new(log);
     let settings = TopicSettings::default();
-    partition.assign(1, &keepers(0, &[0, 1]), least, &settings);
+    partition.assign(1, &state_with(0, &[0, 1]), min_isr, &settings);
     for acknowledged in 0..3_i64 {
-        let mut batch = batch_of(&[NewRecord::default()], Stamp::NONE);
+        let mut batch = build_batch(&[NewRecord::default()], ProducerStamp::NONE);
         batch[..8].copy_from_slice(&acknowledged.to_be_bytes());
         batch[12..16].copy_from_slice(&1i32.to_be_bytes());
-        let piece = Piece {
+        let piece = PartitionData {
             epoch: 1,
-            acknowledged,
-            step: Step::Append(batch.into()),
-            ..Piece::default()
+            high_watermark: acknowledged,
+            action: ReplicaAction::Append(batch.into()),
+            ..PartitionData::default()
         };
-        assert!(partition.take(0, piece, 0));
+        assert!(partition.apply_from_leader(0, piece, 0));
     }
     flush(&mut partition);
     partition
 }
 
 #[test]
-fn who_is_left_alone_tells_no_high_watermark_before_he_vouches_for_it() {
+fn a_sole_isr_member_checkpoints_before_it_has_a_high_watermark() {
     let mut partition = follower(1);
-    partition.assign(1, &keepers(1, &[1]), 1, &TopicSettings::default());
-    partition.progress();
-    assert!(partition.high_watermark().is_err() && partition.wants_flush());
+    partition.assign(1, &state_with(1, &[1]), 1, &TopicSettings::default());
+    partition.complete_delayed();
+    assert!(partition.high_watermark().is_err() && partition.needs_flush());
     flush(&mut partition);
     assert_eq!(partition.high_watermark(), Ok(3));
 }
 
 #[test]
-fn the_last_follower_is_given_up_when_the_leader_vouches_for_what_both_have() {
+fn the_isr_shrinks_to_the_leader_only_after_a_checkpoint() {
     let mut partition = follower(1);
-    partition.assign(1, &keepers(1, &[0, 1]), 1, &TopicSettings::default());
+    partition.assign(1, &state_with(1, &[0, 1]), 1, &TopicSettings::default());
     let wish = |partition: &mut Partition, now| {
-        let wish = partition.wish(100, now, |_| true);
-        wish.map(|(_, _, in_sync)| in_sync.into_keys().collect::<Vec<_>>())
+        let wish = partition.propose_isr(100, now, |_| true);
+        wish.map(|(_, _, isr)| isr.into_keys().collect::<Vec<_>>())
     };
     assert_eq!(wish(&mut partition, 0), None);
-    assert!(!partition.wants_flush(), "no checkpoint is needed with two in the ISR");
-    assert_eq!(wish(&mut partition, 101), None, "the follower lags, but the leader must checkpoint first");
+    assert!(
+        !partition.needs_flush(),
+        "no checkpoint is needed with two in the ISR"
+    );
+    assert_eq!(
+        wish(&mut partition, 101),
+        None,
+        "the follower lags, but the leader must checkpoint first"
+    );
     flush(&mut partition);
     assert_eq!(wish(&mut partition, 102), Some(vec![1]));
-    let position = Position {
+    let position = ReplicaPosition {
         epoch: 2,
         end: 3,
         flushed: 3,
         last_epoch: 1,
-        ..Position::default()
+        ..ReplicaPosition::default()
     };
-    partition.hear(0, 5, position, 103);
+    partition.update_follower(0, 5, position, 103);
     let both = Some(vec![0, 1]);
     assert_eq!(
         wish(&mut partition, 103),
@@ -91,10 +98,10 @@ fn the_last_follower_is_given_up_when_the_leader_vouches_for_what_both_have() {
 }
 
 #[test]
-fn what_was_told_to_be_acknowledged_is_read_while_too_few_are_in_sync() {
+fn committed_records_are_readable_below_min_isr() {
     let mut partition = follower(2);
-    partition.assign(1, &keepers(1, &[1]), 2, &TopicSettings::default());
-    partition.progress();
+    partition.assign(1, &state_with(1, &[1]), 2, &TopicSettings::default());
+    partition.complete_delayed();
     let mut read = |from| {
         partition
             .read(from, 1000, true)
@@ -110,16 +117,16 @@ fn what_was_told_to_be_acknowledged_is_read_while_too_few_are_in_sync() {
 }
 
 #[test]
-fn a_batch_that_stands_for_several_is_taken_from_where_the_log_ends() {
+fn an_overlapping_empty_batch_is_appended_from_the_log_end() {
     let disk: Disk = Arc::new(MemFs::default());
     Log::create(&disk, Path::new("a"), 0).unwrap();
     let (mut log, _) = Log::open(disk, "a".into(), 4000, 0).unwrap();
-    let own = batch_of(&[NewRecord::default(); 2], Stamp::NONE);
-    log.append(&Batch::first(&own).unwrap(), 1, 0).unwrap();
-    let head = quorate_kafka::BatchHead::read(&own).unwrap();
+    let own = build_batch(&[NewRecord::default(); 2], ProducerStamp::NONE);
+    log.append(&Batch::parse(&own).unwrap(), 1, 0).unwrap();
+    let header = quorate_kafka::BatchHeader::read(&own).unwrap();
     for (last, end) in [(1, 2), (6, 7)] {
-        let gap = head.at(0, 1).up_to(last).hollow();
-        take_all(&mut log, &gap, 1, 0).unwrap();
-        assert_eq!(log.end(), end);
+        let gap = header.at(0, 1).spanning_to(last).empty_batch();
+        append_as_follower(&mut log, &gap, 1, 0).unwrap();
+        assert_eq!(log.end_offset(), end);
     }
 }

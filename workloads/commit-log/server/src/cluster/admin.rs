@@ -7,27 +7,27 @@ use axum::extract::{Request, State};
 use axum::routing::post;
 use axum::{Json, Router};
 use http::Method;
-use quorate_commit_log_core::cluster::{Ask, Command, Envelope, Message, Size};
+use quorate_commit_log_core::cluster::{Command, ControllerRequest, Envelope, Message, TargetSize};
 use quorate_group::{GroupAccess, GroupHandle, problems};
 use quorate_node::http::body;
-use quorate_node::http::problem::{Refusal, bad_request, busy, no_such_method};
+use quorate_node::http::problem::{ApiError, bad_request, busy, no_such_method};
 use quorate_wire::Role;
 use quorate_wire::commit_log::Resize;
 use tokio::sync::mpsc;
 
 /// The body size limit, far above any valid request.
 const MAX_BODY_BYTES: usize = 4096;
-const PATIENCE: Duration = Duration::from_secs(10);
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state of the resize route.
-pub struct Sizes {
+pub struct ResizeApi {
     /// Tells whether this member hosts the active controller.
     pub group: GroupHandle,
     /// The local controller's inbox.
     pub controller: mpsc::Sender<Envelope>,
 }
 
-impl Sizes {
+impl ResizeApi {
     /// A route of the admin listener.
     pub fn routes(self) -> Router {
         let method = |method: Method| async move { no_such_method(method.as_str()) };
@@ -39,11 +39,11 @@ impl Sizes {
 
 /// Responds at once. `/status` reports the progress of the reassignment.
 async fn resize(
-    State(sizes): State<Arc<Sizes>>,
+    State(sizes): State<Arc<ResizeApi>>,
     request: Request,
-) -> Result<Json<Resize>, Refusal> {
+) -> Result<Json<Resize>, ApiError> {
     let limit_name = "the body size limit of this route";
-    let wanted: Resize = body::json(request, PATIENCE, MAX_BODY_BYTES, limit_name).await?;
+    let wanted: Resize = body::json(request, BODY_TIMEOUT, MAX_BODY_BYTES, limit_name).await?;
     let (Ok(generation), Ok(brokers @ 1..)) =
         (wanted.generation.try_into(), wanted.brokers.try_into())
     else {
@@ -53,16 +53,16 @@ async fn resize(
     if status.is_none_or(|status| status.role != Role::Leader) {
         return Err(problems::no_leader(None));
     }
-    let size = Size {
+    let size = TargetSize {
         generation,
         brokers,
     };
-    let ask = Ask {
+    let ask = ControllerRequest {
         number: 0,
         commands: vec![Command::Resize(size)],
     };
     let envelope = Envelope {
-        message: Message::Ask(ask),
+        message: Message::Request(ask),
         ..Envelope::default()
     };
     let sent = sizes.controller.try_send(envelope);

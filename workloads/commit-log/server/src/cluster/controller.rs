@@ -5,26 +5,26 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::control::{Controller, Effect, Input};
-use quorate_commit_log_core::cluster::{Envelope, Message, State, read_state};
+use quorate_commit_log_core::cluster::{ClusterMetadata, Envelope, Message, read_state};
 use quorate_group::{GroupAccess, GroupHandle, GroupsStatus};
 use quorate_group_core::{Outcome, Reply, Request, Write};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 /// The channels from and to the data thread.
-type Ends = (mpsc::Receiver<Envelope>, mpsc::Sender<(i32, Message)>);
+type Channels = (mpsc::Receiver<Envelope>, mpsc::Sender<(i32, Message)>);
 
 /// Runs the controller until the data thread ends.
 pub async fn run(
-    own: i32,
-    silence: Duration,
+    broker_id: i32,
+    session_timeout: Duration,
     group: GroupHandle,
     mut status: watch::Receiver<Arc<GroupsStatus>>,
-    (mut heard, say): Ends,
+    (mut inbox, outbox): Channels,
 ) {
     let origin = Instant::now();
-    let mut controller = Controller::new(own, silence, Duration::ZERO);
-    let mut under_way = JoinSet::new();
+    let mut controller = Controller::new(broker_id, session_timeout, Duration::ZERO);
+    let mut in_flight = JoinSet::new();
     let (mut effects, mut inputs) = (Vec::new(), vec![Input::Tick]);
     loop {
         for input in inputs.drain(..) {
@@ -33,23 +33,23 @@ pub async fn run(
         for effect in effects.drain(..) {
             match effect {
                 // If the queue is full, drop the message: brokers retry.
-                Effect::Send { to, message } => drop(say.try_send((to, message))),
+                Effect::Send { to, message } => drop(outbox.try_send((to, message))),
                 Effect::Propose {
                     ticket,
                     level,
                     commands,
                 } => {
-                    under_way.spawn(propose(group.clone(), ticket, level, commands));
+                    in_flight.spawn(propose(group.clone(), ticket, level, commands));
                 }
             }
         }
         let rest = controller.deadline().saturating_sub(origin.elapsed());
         tokio::select! {
-            envelope = heard.recv() => match envelope {
-                Some(envelope) => inputs.push(Input::Heard(envelope)),
+            envelope = inbox.recv() => match envelope {
+                Some(envelope) => inputs.push(Input::Message(envelope)),
                 None => return,
             },
-            Some(done) = under_way.join_next() => inputs.extend(done.into_iter().flatten()),
+            Some(done) = in_flight.join_next() => inputs.extend(done.into_iter().flatten()),
             Ok(()) = status.changed() => {
                 inputs.push(Input::Leader(leader(&group)));
                 inputs.extend(group.status().map(|status| Input::Level(status.level)));
@@ -61,7 +61,7 @@ pub async fn run(
 }
 
 /// The metadata that this member has applied.
-fn applied(group: &GroupHandle) -> Option<Arc<State>> {
+fn applied(group: &GroupHandle) -> Option<Arc<ClusterMetadata>> {
     let view = group.view().ok()??;
     match read_state(&*view, group.id()) {
         Ok(state) => Some(Arc::new(state)),
@@ -87,15 +87,18 @@ async fn propose(group: GroupHandle, ticket: u64, level: u32, commands: Bytes) -
         session: None,
         command: commands,
     };
-    let answer = match group.request(Request::NewWrite { level, write }).await {
+    let response = match group
+        .request(Request::VersionedWrite { level, write })
+        .await
+    {
         Reply::Outcome {
-            outcome: Outcome::Answer(answer),
+            outcome: Outcome::Response(response),
             ..
-        } => Some(answer),
+        } => Some(response),
         _ => None,
     };
     // Deliver the new metadata before the response.
     let state = applied(&group).map(Input::State);
-    let proposed = Input::Proposed { ticket, answer };
+    let proposed = Input::Proposed { ticket, response };
     state.into_iter().chain([proposed]).collect()
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use quorate_commit_log_core::{BadRequest, Broker, ClientId};
 use quorate_node::conn::Conn;
-use quorate_node::stall::Impatient;
+use quorate_node::write_timeout::WriteTimeout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
 
@@ -15,21 +15,21 @@ use super::now;
 use super::shard::{Outbox, Shard};
 
 /// A client that reads nothing for this long is disconnected.
-const STALL: Duration = Duration::from_secs(60);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limit on pipelined requests per connection. Reading pauses at the limit.
-const MOST_OWED: usize = 64;
+const MAX_IN_FLIGHT: usize = 64;
 /// Reading also pauses while this many response bytes are unsent.
-const MOST_UNSENT: usize = 64 << 10;
+const MAX_UNSENT_BYTES: usize = 64 << 10;
 /// How often a large request checks for free memory budget.
-const CROWDED: Duration = Duration::from_millis(20);
+const BUDGET_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The size of a frame's length prefix.
 const LENGTH: usize = 4;
 /// The read buffer size of an idle connection.
-const IDLE: usize = 1 << 10;
+const IDLE_BUFFER_BYTES: usize = 1 << 10;
 /// The minimum buffer growth for a large request.
-const PIECE: usize = 64 << 10;
+const MIN_READ_BYTES: usize = 64 << 10;
 /// Chunks up to this size are coalesced into one write.
-const SMALL: usize = 16 << 10;
+const COALESCE_BYTES: usize = 16 << 10;
 
 /// Serves a client until either side ends the connection.
 pub async fn serve(
@@ -39,14 +39,14 @@ pub async fn serve(
     max_request_bytes: usize,
     stop: &CancellationToken,
 ) -> io::Result<()> {
-    let (reader, writer) = tokio::io::split(Impatient::new(conn, STALL));
+    let (reader, writer) = tokio::io::split(WriteTimeout::new(conn, WRITE_TIMEOUT));
     let receive = async {
         tokio::select! {
             ended = receive(shard, reader, client, max_request_bytes) => return ended,
             () = stop.cancelled() => {}
         }
         // Finish the requests that are already in flight.
-        while shard.borrow().broker.owed(client.0) > 0 || client.1.unsent() > 0 {
+        while shard.borrow().broker.in_flight(client.0) > 0 || client.1.unsent() > 0 {
             client.1.emptied.notified().await;
         }
         Ok(())
@@ -54,12 +54,12 @@ pub async fn serve(
     tokio::select! {
         ended = receive => ended,
         ended = send(writer, client.1) => ended,
-        () = client.1.dismissed.notified() => {
-            shard.borrow().metrics.dismissed.inc();
+        () = client.1.evicted.notified() => {
+            shard.borrow().metrics.evicted.inc();
             let why = "the connection stalled while it held memory that other clients need";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
-        () = client.1.stranded.notified() => {
+        () = client.1.isolated.notified() => {
             let why = "the request stalled while no controller was reachable; another broker may be the leader now";
             Err(io::Error::new(ErrorKind::InvalidData, why))
         }
@@ -68,7 +68,7 @@ pub async fn serve(
 
 async fn receive(
     shard: &RefCell<Shard>,
-    mut reader: ReadHalf<Impatient<Conn>>,
+    mut reader: ReadHalf<WriteTimeout<Conn>>,
     (client, outbox): (ClientId, &Outbox),
     max_request_bytes: usize,
 ) -> io::Result<()> {
@@ -76,16 +76,18 @@ async fn receive(
     loop {
         let missing = match take_frame(&mut input, max_request_bytes)? {
             Ok(frame) => {
-                let most = if Broker::is_pipelined(&frame) {
-                    MOST_OWED
+                let max_bytes = if Broker::is_pipelined(&frame) {
+                    MAX_IN_FLIGHT
                 } else {
                     1
                 };
-                while shard.borrow().broker.owed(client) >= most || outbox.unsent() >= MOST_UNSENT {
+                while shard.borrow().broker.in_flight(client) >= max_bytes
+                    || outbox.unsent() >= MAX_UNSENT_BYTES
+                {
                     outbox.emptied.notified().await;
                 }
-                outbox.untaken.release(LENGTH + frame.len(), now());
-                has_grown |= frame.len() > IDLE;
+                outbox.unhandled.release(LENGTH + frame.len(), now());
+                has_grown |= frame.len() > IDLE_BUFFER_BYTES;
                 let taken = shard.borrow_mut().request(client, frame);
                 if let Err(error) = taken {
                     let metrics = &shard.borrow().metrics;
@@ -103,26 +105,31 @@ async fn receive(
         if std::mem::take(&mut has_grown) {
             input = BytesMut::from(&input[..]);
         }
-        while input.len() >= IDLE && shard.borrow().room.left() == 0 {
-            tokio::time::sleep(CROWDED).await;
+        while input.len() >= IDLE_BUFFER_BYTES && shard.borrow().budget.available() == 0 {
+            tokio::time::sleep(BUDGET_POLL_INTERVAL).await;
         }
         // Allocate by the bytes received, not by the declared length.
-        input.reserve(missing.min(input.len().max(PIECE)).max(IDLE));
+        input.reserve(
+            missing
+                .min(input.len().max(MIN_READ_BYTES))
+                .max(IDLE_BUFFER_BYTES),
+        );
         match reader.read_buf(&mut input).await? {
             0 => return Ok(()),
-            read => outbox.untaken.add(read, now()),
+            read => outbox.unhandled.add(read, now()),
         }
     }
 }
 
 /// Takes the first frame without its length prefix, or returns how many bytes are missing.
-fn take_frame(input: &mut BytesMut, most: usize) -> io::Result<Result<Bytes, usize>> {
+fn take_frame(input: &mut BytesMut, max_bytes: usize) -> io::Result<Result<Bytes, usize>> {
     let Some(mut length) = input.get(..LENGTH) else {
         return Ok(Err(0));
     };
     let length = length.get_u32() as usize;
-    if length > most {
-        let why = format!("a request of {length} bytes is longer than maxRequestBytes ({most})");
+    if length > max_bytes {
+        let why =
+            format!("a request of {length} bytes is longer than maxRequestBytes ({max_bytes})");
         return Err(io::Error::new(ErrorKind::InvalidData, why));
     }
     if input.len() < LENGTH + length {
@@ -132,22 +139,22 @@ fn take_frame(input: &mut BytesMut, most: usize) -> io::Result<Result<Bytes, usi
     Ok(Ok(input.split_to(length).freeze()))
 }
 
-async fn send(mut writer: WriteHalf<Impatient<Conn>>, outbox: &Outbox) -> io::Result<()> {
+async fn send(mut writer: WriteHalf<WriteTimeout<Conn>>, outbox: &Outbox) -> io::Result<()> {
     let mut small = Vec::new();
     loop {
         outbox.filled.notified().await;
         let mut bytes = 0;
-        for piece in outbox.take().into_iter().flatten() {
-            bytes += piece.len();
-            if piece.len() <= SMALL {
-                small.extend_from_slice(&piece);
+        for chunk in outbox.take().into_iter().flatten() {
+            bytes += chunk.len();
+            if chunk.len() <= COALESCE_BYTES {
+                small.extend_from_slice(&chunk);
             }
-            if piece.len() > SMALL || small.len() > SMALL {
+            if chunk.len() > COALESCE_BYTES || small.len() > COALESCE_BYTES {
                 writer.write_all(&small).await?;
                 small.clear();
             }
-            if piece.len() > SMALL {
-                writer.write_all(&piece).await?;
+            if chunk.len() > COALESCE_BYTES {
+                writer.write_all(&chunk).await?;
             }
         }
         writer.write_all(&small).await?;

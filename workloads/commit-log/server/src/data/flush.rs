@@ -10,7 +10,7 @@ use tokio::task::spawn_blocking;
 use super::shard::{Flushed, Shard};
 
 /// Parallel fsyncs. The file system commits them in one journal write.
-const SIDE_BY_SIDE: usize = 8;
+const PARALLELISM: usize = 8;
 
 /// Runs flush rounds while there are new records. Records appended during a round go into the next one.
 pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
@@ -24,25 +24,25 @@ pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
         let timer = shard.borrow().metrics.flush_seconds.start_timer();
         let flushed = round(flushes).await?;
         timer.observe_duration();
-        shard.borrow_mut().flushed(flushed);
+        shard.borrow_mut().end_flush(flushed);
     }
 }
 
 async fn round(mut flushes: Flushes) -> io::Result<Flushed> {
-    let each = flushes.len().div_ceil(SIDE_BY_SIDE).max(1);
-    let mut under_way = Vec::new();
+    let each = flushes.len().div_ceil(PARALLELISM).max(1);
+    let mut in_flight = Vec::new();
     while !flushes.is_empty() {
         let some = flushes.split_off(flushes.len().saturating_sub(each));
-        under_way.push(spawn_blocking(move || {
+        in_flight.push(spawn_blocking(move || {
             let flushed = some.into_iter().map(|(id, mut flush)| {
-                let became = flush.run();
-                (id, flush, became)
+                let result = flush.run();
+                (id, flush, result)
             });
             flushed.collect::<Flushed>()
         }));
     }
     let mut flushed = Flushed::new();
-    for some in under_way {
+    for some in in_flight {
         flushed.extend(some.await?);
     }
     Ok(flushed)

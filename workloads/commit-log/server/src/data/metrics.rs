@@ -1,7 +1,7 @@
 //! The broker's Prometheus metrics.
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
-use quorate_commit_log_core::{Millis, Produced};
+use quorate_commit_log_core::{Millis, ProduceOutcome};
 
 use super::Report;
 
@@ -23,7 +23,7 @@ pub struct Metrics {
     /// Connections beyond the limit.
     pub refused: IntCounter,
     /// Stalled connections that were closed to free memory.
-    pub dismissed: IntCounter,
+    pub evicted: IntCounter,
     /// The bytes buffered by all connections.
     pub held_bytes: IntGauge,
     /// The duration of a flush round.
@@ -34,8 +34,8 @@ pub struct Metrics {
     pub damaged: IntCounter,
     partitions: IntGauge,
     offline: IntGauge,
-    lagging: IntGauge,
-    unread: IntGauge,
+    under_replicated: IntGauge,
+    unassigned: IntGauge,
     clients: IntGauge,
 }
 
@@ -59,7 +59,10 @@ impl Metrics {
             Ok::<_, prometheus::Error>(histogram)
         };
         Ok(Self {
-            requests: counter("quorate_commit_log_requests_total", "Kafka requests received")?,
+            requests: counter(
+                "quorate_commit_log_requests_total",
+                "Kafka requests received",
+            )?,
             produced: counter(
                 "quorate_commit_log_produced_total",
                 "Completed produce requests",
@@ -85,7 +88,7 @@ impl Metrics {
                 "quorate_commit_log_refused_connections_total",
                 "Connections refused because maxClients was reached",
             )?,
-            dismissed: counter(
+            evicted: counter(
                 "quorate_commit_log_dismissed_connections_total",
                 "Stalled connections closed to free buffer memory",
             )?,
@@ -106,16 +109,19 @@ impl Metrics {
                 "quorate_commit_log_damaged_total",
                 "Corruptions found by scrubbing",
             )?,
-            partitions: gauge("quorate_commit_log_partitions", "Partition replicas on this broker")?,
+            partitions: gauge(
+                "quorate_commit_log_partitions",
+                "Partition replicas on this broker",
+            )?,
             offline: gauge(
                 "quorate_commit_log_offline_partitions",
                 "Local partitions that are offline: corrupt, failed or without a leader",
             )?,
-            lagging: gauge(
+            under_replicated: gauge(
                 "quorate_commit_log_lagging_partitions",
                 "Under-replicated partitions in which this broker is a follower outside the ISR",
             )?,
-            unread: gauge(
+            unassigned: gauge(
                 "quorate_commit_log_unread_partitions",
                 "Partitions that a consumer group subscribes to but has not assigned for a minute",
             )?,
@@ -124,21 +130,21 @@ impl Metrics {
     }
 
     /// Records completed produce requests.
-    pub fn answered(&self, produced: &[Produced], now: Millis) {
+    pub fn record_produces(&self, produced: &[ProduceOutcome], now: Millis) {
         for one in produced {
             self.produced.inc();
             self.unserved.inc_by(u64::from(!one.is_served));
             self.produce_seconds
-                .observe((now - one.came) as f64 / 1000.0);
+                .observe((now - one.received_at) as f64 / 1000.0);
         }
     }
 
     /// Sets the gauges from a report.
     pub fn publish(&self, report: &Report) {
         self.partitions.set(report.partitions as i64);
-        self.offline.set(report.faults.len() as i64);
-        self.lagging.set(report.lags_in as i64);
-        self.unread.set(report.unread as i64);
+        self.offline.set(report.offline.len() as i64);
+        self.under_replicated.set(report.under_replicated as i64);
+        self.unassigned.set(report.unassigned as i64);
         self.clients.set(report.clients as i64);
     }
 }

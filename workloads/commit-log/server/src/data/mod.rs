@@ -1,17 +1,17 @@
 //! The data thread, which owns the broker and all its connections.
 
-mod clean;
+mod cleaner;
 mod connection;
-mod door;
 mod flush;
-mod lines;
+mod handle;
+mod memory_budget;
 mod metrics;
-mod others;
-mod room;
+mod peers;
 mod scrub;
 mod shard;
 #[cfg(test)]
 pub(crate) mod tests;
+mod transport;
 
 use std::cell::RefCell;
 use std::io;
@@ -21,8 +21,8 @@ use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use quorate_commit_log_core::{Alone, Broker, Millis};
-use quorate_node::conn::{Conn, Demand};
+use quorate_commit_log_core::{Broker, Millis, StandaloneController};
+use quorate_node::conn::{ClientAuth, Conn};
 use quorate_node::health::Heartbeat;
 use quorate_node::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
@@ -31,29 +31,29 @@ use tokio::sync::watch;
 use tokio::task::{LocalSet, spawn_local};
 use tokio_util::sync::CancellationToken;
 
-pub use door::Door;
+pub use handle::BrokerHandle;
 pub use metrics::Metrics;
 
-use crate::cluster::Place;
-use door::Errands;
-use others::Others;
-use room::Room;
+use crate::cluster::ClusterLinks;
+use handle::JobQueue;
+use memory_budget::MemoryBudget;
 use shard::Shard;
+use transport::Transport;
 
 /// The longest time between status reports.
-const REPORT_EVERY: Millis = 250;
+const REPORT_INTERVAL: Millis = 250;
 /// The retry interval and the time limit of a controlled shutdown.
-const LEAVE_EVERY: Duration = Duration::from_millis(50);
-const LEAVE_WITHIN: Duration = Duration::from_secs(3);
+const CONTROLLED_SHUTDOWN_INTERVAL: Duration = Duration::from_millis(50);
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 /// The delay after a failed accept, for example without free file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Whether the broker is standalone or part of a cluster.
-pub enum Neighbours {
+pub enum Mode {
     /// A single broker with an in-process controller.
-    None(Box<Alone>),
+    Standalone(Box<StandaloneController>),
     /// A cluster member, with its broker id.
-    Many(Box<Place>, i32),
+    Cluster(Box<ClusterLinks>, i32),
 }
 
 /// The data thread's settings.
@@ -82,25 +82,25 @@ pub struct Report {
     /// The number of connected clients.
     pub clients: usize,
     /// Whether this broker is registered.
-    pub is_member: bool,
+    pub is_registered: bool,
     /// Whether its disk belongs to different cluster metadata.
-    pub is_estranged: bool,
+    pub has_cluster_id_mismatch: bool,
     /// Partitions that would fall below `min.insync.replicas` without this broker.
-    pub needed_by: usize,
+    pub at_min_isr: usize,
     /// Under-replicated partitions in which this broker is outside the ISR.
-    pub lags_in: usize,
+    pub under_replicated: usize,
     /// Partitions that prefer this broker but are led by another.
-    pub displaced_in: usize,
+    pub non_preferred_leader: usize,
     /// The progress of a scale-down.
     pub size: CommitLogSize,
     /// Whether another process has registered with this broker id.
     pub is_replaced: bool,
     /// Partitions that a group subscribes to but has not assigned.
-    pub unread: usize,
+    pub unassigned: usize,
     /// A description of the first of them.
-    pub first_unread: Option<String>,
+    pub first_unassigned: Option<String>,
     /// One message per offline or leaderless partition.
-    pub faults: Vec<String>,
+    pub offline: Vec<String>,
 }
 
 /// The running data thread.
@@ -108,7 +108,7 @@ pub struct Running {
     /// The latest report.
     pub reports: watch::Receiver<Report>,
     /// Runs jobs on the broker.
-    pub door: Door,
+    pub broker: BrokerHandle,
     thread: JoinHandle<io::Result<()>>,
 }
 
@@ -117,7 +117,7 @@ impl Running {
     ///
     /// # Errors
     /// The thread failed or panicked.
-    pub async fn ended(self) -> io::Result<()> {
+    pub async fn join(self) -> io::Result<()> {
         let ended = tokio::task::spawn_blocking(move || self.thread.join()).await?;
         ended.unwrap_or_else(|_| Err(io::Error::other("the data thread panicked")))
     }
@@ -130,26 +130,26 @@ impl Running {
 pub fn start(
     listener: TcpListener,
     broker: Broker,
-    neighbours: Neighbours,
+    mode: Mode,
     options: Options,
     stop: CancellationToken,
 ) -> io::Result<Running> {
     let listener = listener.into_std()?;
     let (sender, reports) = watch::channel(Report::default());
-    let (door, errands) = door::open();
+    let (handle, jobs) = handle::channel();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
     let thread = std::thread::Builder::new()
         .name("data".into())
         .spawn(move || {
-            let ends = (sender, errands);
-            let served = serve(listener, broker, neighbours, options, ends, stop);
+            let ends = (sender, jobs);
+            let served = serve(listener, broker, mode, options, ends, stop);
             LocalSet::new().block_on(&runtime, served)
         })?;
     Ok(Running {
         reports,
-        door,
+        broker: handle,
         thread,
     })
 }
@@ -157,23 +157,25 @@ pub fn start(
 async fn serve(
     listener: StdListener,
     broker: Broker,
-    neighbours: Neighbours,
+    mode: Mode,
     options: Options,
-    (reports, errands): (watch::Sender<Report>, Errands),
+    (reports, jobs): (watch::Sender<Report>, JobQueue),
     stop: CancellationToken,
 ) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
-    let room = Room::new(options.max_held_bytes);
-    let shard = Shard::new(broker, options.metrics.clone(), room);
+    let budget = MemoryBudget::new(options.max_held_bytes);
+    let shard = Shard::new(broker, options.metrics.clone(), budget);
     let shard = Rc::new(RefCell::new(shard));
-    match neighbours {
-        Neighbours::None(alone) => shard.borrow_mut().others = Some(Others::None(alone)),
-        Neighbours::Many(place, own) => lines::connect(&shard, *place, own, options.tls.clone()),
+    match mode {
+        Mode::Standalone(controller) => {
+            shard.borrow_mut().transport = Some(Transport::Standalone(controller))
+        }
+        Mode::Cluster(links, own) => peers::connect(&shard, *links, own, options.tls.clone()),
     }
     spawn_local(tick(Rc::clone(&shard), reports, options.heartbeat.clone()));
-    spawn_local(errands.run(Rc::clone(&shard)));
+    spawn_local(jobs.run(Rc::clone(&shard)));
     let mut flushing = spawn_local(flush::run(Rc::clone(&shard)));
-    let mut cleaning = spawn_local(clean::run(Rc::clone(&shard)));
+    let mut cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
     let mut scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
     let options = Rc::new(options);
     let closing = CancellationToken::new();
@@ -199,13 +201,13 @@ async fn serve(
     drop(listener);
     // Controlled shutdown: keep serving until leadership has moved, so that clients learn the new leaders.
     let others_lead = async {
-        while !shard.borrow_mut().leave() {
-            tokio::time::sleep(LEAVE_EVERY).await;
+        while !shard.borrow_mut().controlled_shutdown() {
+            tokio::time::sleep(CONTROLLED_SHUTDOWN_INTERVAL).await;
         }
     };
-    let _ = tokio::time::timeout(LEAVE_WITHIN, others_lead).await;
+    let _ = tokio::time::timeout(CONTROLLED_SHUTDOWN_TIMEOUT, others_lead).await;
     closing.cancel();
-    let gone = shard.borrow().gone();
+    let gone = shard.borrow().idle();
     gone.notified().await;
     // The other tasks of this thread stop when this function returns.
     shard.borrow_mut().close()
@@ -225,7 +227,7 @@ async fn connection(
         shard.borrow().metrics.refused.inc();
     } else {
         let served = async {
-            let conn = Conn::accept(stream, options.tls.as_ref(), Demand::Nothing).await?;
+            let conn = Conn::accept(stream, options.tls.as_ref(), ClientAuth::Disabled).await?;
             let client = (client, &*outbox);
             connection::serve(&shard, conn, client, options.max_request_bytes, &stop).await
         };
@@ -243,20 +245,20 @@ async fn connection(
 
 /// Runs the broker's timers and publishes status reports.
 async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbeat: Heartbeat) {
-    let hurried = Rc::clone(&shard.borrow().hurried);
+    let wake_tick = Rc::clone(&shard.borrow().wake_tick);
     let mut report_at = 0;
     loop {
         heartbeat.touch();
-        if report_at <= now() || shard.borrow().has_news() {
+        if report_at <= now() || shard.borrow().has_new_metadata() {
             reports.send_replace(shard.borrow_mut().report());
-            shard.borrow().make_room();
-            report_at = now() + REPORT_EVERY;
+            shard.borrow().evict_stalled();
+            report_at = now() + REPORT_INTERVAL;
         }
         let next = shard.borrow_mut().tick(report_at);
         let pause = Duration::from_millis(next.saturating_sub(now()).max(0) as u64);
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            () = hurried.notified() => {}
+            () = wake_tick.notified() => {}
         }
     }
 }
@@ -264,9 +266,9 @@ async fn tick(shard: Rc<RefCell<Shard>>, reports: watch::Sender<Report>, heartbe
 /// Milliseconds since the Unix epoch: the wall clock at startup plus monotonic time. A clock step backwards would stall
 /// heartbeats, and one forwards would expire all sessions and delete records.
 pub fn now() -> Millis {
-    static BEGUN: LazyLock<(SystemTime, Instant)> =
+    static STARTED: LazyLock<(SystemTime, Instant)> =
         LazyLock::new(|| (SystemTime::now(), Instant::now()));
-    let (time, instant) = *BEGUN;
+    let (time, instant) = *STARTED;
     let since = (time + instant.elapsed()).duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_millis() as Millis)
 }

@@ -12,14 +12,14 @@ use super::now;
 use super::shard::Shard;
 
 /// How often to ask the broker for a scrub step.
-const EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the scrub steps that the broker schedules.
 pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
     loop {
-        sleep(EVERY).await;
-        let begun = shard.borrow_mut().broker.begin_scrub(now());
-        let Some((id, mut scrub)) = begun else {
+        sleep(POLL_INTERVAL).await;
+        let started = shard.borrow_mut().broker.begin_scrub(now());
+        let Some((id, mut scrub)) = started else {
             continue;
         };
         let done = spawn_blocking(move || {
@@ -27,6 +27,6 @@ pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
             scrub
         });
         let scrub = done.await?;
-        shard.borrow_mut().scrubbed(id, &scrub);
+        shard.borrow_mut().end_scrub(id, &scrub);
     }
 }

@@ -9,14 +9,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::Message;
 use quorate_commit_log_core::{
-    BadRequest, Broker, Clean, ClientId, Flush, Flushes, Frame, Millis, PartitionId, Scrub,
+    BadRequest, Broker, CleanJob, ClientId, Flush, Flushes, Frame, Millis, PartitionId, Scrub,
 };
 use quorate_store::LogError;
 use quorate_wire::commit_log::CommitLogSize;
 use tokio::sync::Notify;
 
-use super::others::Others;
-use super::room::{Room, Share};
+use super::memory_budget::{MemoryBudget, Reservation};
+use super::transport::Transport;
 use super::{Metrics, Report, now};
 
 /// Finished flush jobs with their results.
@@ -26,13 +26,13 @@ pub type Flushed = Vec<(PartitionId, Flush, io::Result<()>)>;
 pub struct Outbox {
     frames: RefCell<VecDeque<Frame>>,
     /// The response bytes not sent yet.
-    unsent: Share,
+    unsent: Reservation,
     /// The request bytes received but not handled yet.
-    pub untaken: Share,
+    pub unhandled: Reservation,
     /// Signals that the connection must close to free memory.
-    pub dismissed: Notify,
+    pub evicted: Notify,
     /// Signals that the connection must close because the broker is isolated.
-    pub stranded: Notify,
+    pub isolated: Notify,
     /// Signals that responses are queued.
     pub filled: Notify,
     /// Signals that responses were sent.
@@ -40,13 +40,13 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    fn new(room: &Rc<Room>) -> Self {
+    fn new(budget: &Rc<MemoryBudget>) -> Self {
         Self {
             frames: RefCell::default(),
-            unsent: Share::of(room),
-            untaken: Share::of(room),
-            dismissed: Notify::new(),
-            stranded: Notify::new(),
+            unsent: Reservation::new(budget),
+            unhandled: Reservation::new(budget),
+            evicted: Notify::new(),
+            isolated: Notify::new(),
             filled: Notify::new(),
             emptied: Notify::new(),
         }
@@ -79,45 +79,45 @@ impl Outbox {
 pub struct Shard {
     pub broker: Broker,
     /// The message transport.
-    pub others: Option<Others>,
+    pub transport: Option<Transport>,
     pub metrics: Metrics,
-    pub room: Rc<Room>,
+    pub budget: Rc<MemoryBudget>,
     /// Wakes the flush task.
     pub appended: Rc<Notify>,
     /// Wakes the tick task before its deadline.
-    pub hurried: Rc<Notify>,
+    pub wake_tick: Rc<Notify>,
     /// When the next tick is due.
     next_tick: Millis,
     /// The metadata version of the last report.
     reported: i64,
     /// The number of unassigned partitions in the last report.
-    unread: usize,
+    unassigned: usize,
     clients: BTreeMap<ClientId, Rc<Outbox>>,
     /// Notified when the last client disconnects.
-    gone: Rc<Notify>,
+    idle: Rc<Notify>,
 }
 
 impl Shard {
-    pub fn new(broker: Broker, metrics: Metrics, room: Rc<Room>) -> Self {
+    pub fn new(broker: Broker, metrics: Metrics, budget: Rc<MemoryBudget>) -> Self {
         Self {
             broker,
-            others: None,
+            transport: None,
             metrics,
-            room,
+            budget,
             appended: Rc::default(),
-            hurried: Rc::default(),
+            wake_tick: Rc::default(),
             next_tick: 0,
             reported: 0,
-            unread: 0,
+            unassigned: 0,
             clients: BTreeMap::new(),
-            gone: Rc::default(),
+            idle: Rc::default(),
         }
     }
 
     pub fn connect(&mut self, host: String) -> (ClientId, Rc<Outbox>) {
         let (client, outbox) = (
             self.broker.connect_from(host),
-            Rc::new(Outbox::new(&self.room)),
+            Rc::new(Outbox::new(&self.budget)),
         );
         self.clients.insert(client, Rc::clone(&outbox));
         (client, outbox)
@@ -127,7 +127,7 @@ impl Shard {
         self.broker.disconnect(client);
         self.clients.remove(&client);
         if self.clients.is_empty() {
-            self.gone.notify_one();
+            self.idle.notify_one();
         }
     }
 
@@ -136,45 +136,45 @@ impl Shard {
     }
 
     /// Notified when no client is connected; at once, if that is already so.
-    pub fn gone(&self) -> Rc<Notify> {
+    pub fn idle(&self) -> Rc<Notify> {
         if self.clients.is_empty() {
-            self.gone.notify_one();
+            self.idle.notify_one();
         }
-        Rc::clone(&self.gone)
+        Rc::clone(&self.idle)
     }
 
     pub fn request(&mut self, client: ClientId, frame: Bytes) -> Result<(), BadRequest> {
         self.metrics.requests.inc();
-        self.broker.set_room(self.room.left());
+        self.broker.set_fetch_budget(self.budget.available());
         let taken = self.broker.request(client, frame, now());
         self.deliver();
         taken
     }
 
     /// Handles a message from another broker.
-    pub fn hear(&mut self, message: Bytes) -> io::Result<()> {
-        let others = self.others.as_mut();
-        let heard = others.map_or(Ok(()), |others| {
-            others.hear(message, &mut self.broker, now())
+    pub fn receive(&mut self, message: Bytes) -> io::Result<()> {
+        let transport = self.transport.as_mut();
+        let heard = transport.map_or(Ok(()), |transport| {
+            transport.receive(message, &mut self.broker, now())
         });
         self.deliver();
         heard
     }
 
     /// Sends a message from the local controller.
-    pub fn tell(&mut self, to: i32, message: Message) {
-        self.broker.tell(to, message);
+    pub fn send_message(&mut self, to: i32, message: Message) {
+        self.broker.send_message(to, message);
         self.deliver();
     }
 
     /// Drives the controlled shutdown. Returns whether the process may exit.
-    pub fn leave(&mut self) -> bool {
-        let is_alone = !matches!(self.others, Some(Others::Many(_)));
-        if !is_alone {
-            self.broker.leave(now());
-            self.hurried.notify_one();
+    pub fn controlled_shutdown(&mut self) -> bool {
+        let is_standalone = !matches!(self.transport, Some(Transport::Cluster(_)));
+        if !is_standalone {
+            self.broker.begin_controlled_shutdown(now());
+            self.wake_tick.notify_one();
         }
-        is_alone || self.broker.has_left()
+        is_standalone || self.broker.is_fenced()
     }
 
     /// Begins a round of flushes.
@@ -185,30 +185,30 @@ impl Shard {
     }
 
     /// Applies the results of a flush round.
-    pub fn flushed(&mut self, flushed: Flushed) {
-        for (id, flush, became) in flushed {
-            if let Err(error) = &became {
+    pub fn end_flush(&mut self, flushed: Flushed) {
+        for (id, flush, result) in flushed {
+            if let Err(error) = &result {
                 tracing::error!(%error, "a flush failed; the partition is offline");
             }
-            self.broker.end_flush(id, flush, became, now());
+            self.broker.end_flush(id, flush, result, now());
         }
         self.deliver();
     }
 
     /// Applies the result of a compaction step. Returns the job if more steps remain.
-    pub fn cleaned(
+    pub fn end_clean(
         &mut self,
         id: PartitionId,
-        clean: Clean,
-        became: Result<(), LogError>,
-    ) -> Option<Clean> {
-        let next = self.broker.end_clean(id, clean, became, now());
+        clean: CleanJob,
+        result: Result<(), LogError>,
+    ) -> Option<CleanJob> {
+        let next = self.broker.end_clean(id, clean, result, now());
         self.deliver();
         next
     }
 
     /// Applies the result of a scrub step.
-    pub fn scrubbed(&mut self, id: PartitionId, scrub: &Scrub) {
+    pub fn end_scrub(&mut self, id: PartitionId, scrub: &Scrub) {
         self.metrics.verified_bytes.inc_by(scrub.bytes());
         if let Some(error) = self.broker.end_scrub(id, scrub, now()) {
             self.metrics.damaged.inc();
@@ -219,39 +219,39 @@ impl Shard {
 
     /// Runs the broker's timers. Returns the next deadline, at most `latest`.
     pub fn tick(&mut self, latest: Millis) -> Millis {
-        self.broker.set_room(self.room.left());
+        self.broker.set_fetch_budget(self.budget.available());
         if let Ok(wall) = SystemTime::now().duration_since(UNIX_EPOCH) {
             self.broker
                 .set_clock_skew(wall.as_millis() as Millis - now());
         }
         self.next_tick = self.broker.tick(now()).min(latest);
-        let stranded = self.broker.stranded().into_iter();
+        let stranded = self.broker.clients_to_disconnect().into_iter();
         for outbox in stranded.filter_map(|client| self.clients.get(&client)) {
-            outbox.stranded.notify_one();
+            outbox.isolated.notify_one();
         }
         self.deliver();
         self.next_tick
     }
 
     /// Closes stalled connections when the memory budget is more than half used.
-    pub fn make_room(&self) {
+    pub fn evict_stalled(&self) {
         let shares = self.clients.values();
-        let shares = shares.flat_map(|one| [(&one.unsent, one), (&one.untaken, one)]);
-        for outbox in self.room.in_the_way(shares, now()) {
-            outbox.dismissed.notify_one();
+        let shares = shares.flat_map(|one| [(&one.unsent, one), (&one.unhandled, one)]);
+        for outbox in self.budget.select_victims(shares, now()) {
+            outbox.evicted.notify_one();
         }
-        self.metrics.held_bytes.set(self.room.held() as i64);
+        self.metrics.held_bytes.set(self.budget.held() as i64);
     }
 
     /// Whether the metadata changed since the last report. A rolling restart must not act on a stale one.
-    pub fn has_news(&self) -> bool {
+    pub fn has_new_metadata(&self) -> bool {
         self.broker.version() != self.reported
     }
 
     pub fn report(&mut self) -> Report {
         self.reported = self.broker.version();
-        let (unread, first_unread) = self.unread();
-        let faults = self.broker.faults().map(|(topic, index, error)| {
+        let (unassigned, first_unassigned) = self.unassigned();
+        let faults = self.broker.offline_replicas().map(|(topic, index, error)| {
             format!("partition {index} of {topic} is offline: {error}")
         });
         let leaderless = self.broker.leaderless().into_iter().map(|(topic, index)| {
@@ -261,35 +261,35 @@ impl Shard {
             )
         });
         let (topics, partitions) = self.broker.size();
-        let agreed = self.broker.agreed();
+        let metadata = self.broker.cluster_metadata();
         let size = CommitLogSize {
-            generation: agreed.size.generation.try_into().unwrap_or(0),
-            needed: agreed.needed().try_into().unwrap_or(0),
-            moving_partitions: agreed.moving() as u64,
+            generation: metadata.size.generation.try_into().unwrap_or(0),
+            needed: metadata.required_brokers().try_into().unwrap_or(0),
+            moving_partitions: metadata.reassigning_partitions() as u64,
         };
         let report = Report {
             topics,
             partitions,
             clients: self.clients.len(),
-            is_member: self.broker.is_member(),
-            is_estranged: self.broker.is_estranged(),
-            needed_by: self.broker.needed_by(),
-            lags_in: self.broker.lags_in(),
-            displaced_in: self.broker.displaced_in(),
+            is_registered: self.broker.is_registered(),
+            has_cluster_id_mismatch: self.broker.has_cluster_id_mismatch(),
+            at_min_isr: self.broker.at_min_isr_partitions(),
+            under_replicated: self.broker.under_replicated_partitions(),
+            non_preferred_leader: self.broker.non_preferred_leader_partitions(),
             size,
             is_replaced: self.broker.is_replaced(),
-            unread,
-            first_unread,
-            faults: faults.chain(leaderless).collect(),
+            unassigned,
+            first_unassigned,
+            offline: faults.chain(leaderless).collect(),
         };
         self.metrics.publish(&report);
         report
     }
 
     /// The number of unassigned partitions and a description of the first. Logs a warning when the number becomes nonzero.
-    fn unread(&mut self) -> (usize, Option<String>) {
-        let (unread, first) = self.broker.unread(now());
-        if let Some((group, topic, partition)) = first.filter(|_| self.unread == 0) {
+    fn unassigned(&mut self) -> (usize, Option<String>) {
+        let (unassigned, first) = self.broker.unassigned_partitions(now());
+        if let Some((group, topic, partition)) = first.filter(|_| self.unassigned == 0) {
             tracing::warn!(
                 group,
                 topic,
@@ -297,13 +297,13 @@ impl Shard {
                 "a subscribed partition is assigned to no member of its group"
             );
         }
-        self.unread = unread;
+        self.unassigned = unassigned;
         let first = first.map(|(group, topic, partition)| {
             format!(
                 "group {group} subscribes to partition {partition} of {topic} but assigns it to no member"
             )
         });
-        (unread, first)
+        (unassigned, first)
     }
 
     pub fn close(&mut self) -> io::Result<()> {
@@ -311,22 +311,23 @@ impl Shard {
     }
 
     fn deliver(&mut self) {
-        if let Some(others) = &mut self.others {
-            others.converse(&mut self.broker, now());
+        if let Some(transport) = &mut self.transport {
+            transport.exchange_messages(&mut self.broker, now());
         }
-        for (client, frame) in self.broker.answers() {
+        for (client, frame) in self.broker.take_responses() {
             if let Some(outbox) = self.clients.get(&client) {
                 outbox.put(frame);
             }
         }
-        self.broker.set_room(self.room.left());
-        self.metrics.answered(&self.broker.produced(), now());
+        self.broker.set_fetch_budget(self.budget.available());
+        self.metrics
+            .record_produces(&self.broker.take_produce_outcomes(), now());
         if self.broker.is_dirty() {
             self.appended.notify_one();
         }
         let deadline = self.broker.deadline();
-        if deadline.is_some_and(|due| due < self.next_tick) || self.has_news() {
-            self.hurried.notify_one();
+        if deadline.is_some_and(|due| due < self.next_tick) || self.has_new_metadata() {
+            self.wake_tick.notify_one();
         }
     }
 }

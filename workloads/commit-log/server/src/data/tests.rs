@@ -7,7 +7,9 @@ use bytes::Bytes;
 use prometheus::Registry;
 use quorate_commit_log_core::{Settings, TopicSettings};
 use quorate_kafka::apis::*;
-use quorate_kafka::{NewRecord, Reader, Request, Stamp, batch_of, call, read_answer};
+use quorate_kafka::{
+    NewRecord, ProducerStamp, Reader, Request, build_batch, encode_request, read_response,
+};
 use quorate_store::MemFs;
 
 use super::*;
@@ -34,20 +36,20 @@ impl Member {
             port: address.port(),
             zone: String::new(),
             brokers: 1,
-            beat_every: 100,
-            lag: 1000,
+            heartbeat_interval: 100,
+            max_replica_lag: 1000,
             partitions: 1,
             auto_create_topics: true,
             max_request_bytes: 4 << 20,
             max_partitions: 10,
             max_fetch_bytes: 1 << 20,
-            first_rebalance_delay: 0,
-            scrub_every: 1000,
+            initial_rebalance_delay: 0,
+            scrub_interval: 1000,
             topic: TopicSettings::default(),
-            machine: 1,
+            boot_id: 1,
             seed: 1,
         };
-        let alone = Alone::open(Arc::new(disk.clone()), 0).unwrap();
+        let alone = StandaloneController::open(Arc::new(disk.clone()), 0).unwrap();
         let broker = Broker::open(Arc::new(disk.clone()), settings, now()).unwrap();
         let options = Options {
             max_clients: 4,
@@ -64,7 +66,7 @@ impl Member {
             running: start(
                 listener,
                 broker,
-                Neighbours::None(Box::new(alone)),
+                Mode::Standalone(Box::new(alone)),
                 options,
                 stop.clone(),
             )
@@ -91,33 +93,33 @@ impl Member {
             ..MetadataRequest::default()
         };
         send(&client, 9, &request);
-        let found = take::<MetadataRequest>(&client, 9);
+        let found = receive::<MetadataRequest>(&client, 9);
         assert_eq!(found.brokers[0].port, i32::from(self.address.port()));
         for value in values {
             send(&client, 9, &produce(value));
-            let answer = take::<ProduceRequest>(&client, 9);
-            assert_eq!(answer.topics[0].partitions[0].error.0, 0);
+            let response = receive::<ProduceRequest>(&client, 9);
+            assert_eq!(response.topics[0].partitions[0].error.0, 0);
         }
     }
 
     pub(crate) fn stop(self) {
         self.stop.cancel();
-        self.runtime.block_on(self.running.ended()).unwrap();
+        self.runtime.block_on(self.running.join()).unwrap();
     }
 }
 
 fn send<R: Request>(mut client: &TcpStream, version: i16, request: &R) {
-    let frame = call(1, version, "me", request).concat();
+    let frame = encode_request(1, version, "me", request).concat();
     client.write_all(&frame).unwrap();
 }
 
-fn take<R: Request>(mut client: &TcpStream, version: i16) -> R::Answer {
+fn receive<R: Request>(mut client: &TcpStream, version: i16) -> R::Response {
     let mut length = [0; 4];
     client.read_exact(&mut length).unwrap();
     let mut frame = vec![0; u32::from_be_bytes(length) as usize];
     client.read_exact(&mut frame).unwrap();
     let mut reader = Reader::new(Bytes::from(frame), 1000);
-    read_answer::<R>(&mut reader, version).unwrap().1
+    read_response::<R>(&mut reader, version).unwrap().1
 }
 
 fn produce(value: &[u8]) -> ProduceRequest {
@@ -127,7 +129,7 @@ fn produce(value: &[u8]) -> ProduceRequest {
     };
     let partition = ProducePartition {
         index: 0,
-        records: Some(batch_of(&[record], Stamp::NONE).into()),
+        records: Some(build_batch(&[record], ProducerStamp::NONE).into()),
     };
     let topic = ProduceTopic {
         name: "t".into(),
@@ -162,7 +164,7 @@ fn fetch(offset: i64) -> FetchRequest {
 }
 
 #[test]
-fn what_is_produced_is_fetched_also_after_a_restart() {
+fn produced_records_are_fetched_after_a_restart() {
     let disk = MemFs::default();
     let member = Member::start(&disk);
     member.write(&[]);
@@ -174,16 +176,16 @@ fn what_is_produced_is_fetched_also_after_a_restart() {
         send(&producer, 9, &produce(value));
     }
     for offset in 0..3 {
-        let answer = take::<ProduceRequest>(&producer, 9);
-        assert_eq!(answer.topics[0].partitions[0].base_offset, offset);
+        let response = receive::<ProduceRequest>(&producer, 9);
+        assert_eq!(response.topics[0].partitions[0].base_offset, offset);
     }
-    let found = take::<FetchRequest>(&consumer, 12);
+    let found = receive::<FetchRequest>(&consumer, 12);
     assert!(found.topics[0].partitions[0].high_watermark > 0);
     member.stop();
     let member = Member::start(&disk);
     let consumer = member.client();
     send(&consumer, 12, &fetch(1));
-    let found = take::<FetchRequest>(&consumer, 12);
+    let found = receive::<FetchRequest>(&consumer, 12);
     let records = found.topics[0].partitions[0].records.clone().unwrap();
     assert!(
         (100_000..101_000).contains(&records.len()),
@@ -194,7 +196,7 @@ fn what_is_produced_is_fetched_also_after_a_restart() {
 }
 
 #[test]
-fn what_is_no_request_or_too_long_ends_its_connection_and_no_other() {
+fn a_bad_request_closes_only_its_connection() {
     let member = Member::start(&MemFs::default());
     let good = member.client();
     for bytes in [
@@ -208,29 +210,29 @@ fn what_is_no_request_or_too_long_ends_its_connection_and_no_other() {
         assert_eq!(rest, b"");
     }
     send(&good, 3, &ApiVersionsRequest::default());
-    assert!(!take::<ApiVersionsRequest>(&good, 3).apis.is_empty());
+    assert!(!receive::<ApiVersionsRequest>(&good, 3).apis.is_empty());
     member.stop();
 }
 
 fn wait(what: &str, is_so: impl Fn() -> bool) {
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     while !is_so() {
-        assert!(begun.elapsed() < Duration::from_secs(60), "{what}");
+        assert!(started.elapsed() < Duration::from_secs(60), "{what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
 
 #[test]
-fn who_takes_no_answers_is_not_listened_to_and_misses_none() {
+fn a_slow_reader_gets_backpressure_and_every_response() {
     let member = Member::start(&MemFs::default());
     member.write(&[&vec![7; 1_000_000]]);
-    let (client, asked) = (member.client(), 200);
-    (0..asked).for_each(|_| send(&client, 12, &fetch(0)));
+    let (client, requested) = (member.client(), 200);
+    (0..requested).for_each(|_| send(&client, 12, &fetch(0)));
     let held = || member.metrics.held_bytes.get();
     wait("a response is buffered", || held() >= 1_000_000);
     assert!(held() < 2_000_000, "{}", held());
-    for _ in 0..asked {
-        let found = take::<FetchRequest>(&client, 12);
+    for _ in 0..requested {
+        let found = receive::<FetchRequest>(&client, 12);
         let records = found.topics[0].partitions[0].records.as_ref();
         assert!(records.unwrap().len() > 1_000_000);
     }
@@ -238,7 +240,7 @@ fn who_takes_no_answers_is_not_listened_to_and_misses_none() {
 }
 
 #[test]
-fn requests_that_never_end_make_room_for_those_that_do() {
+fn stalled_requests_are_evicted_to_free_memory() {
     let member = Member::start(&MemFs::default());
     member.write(&[]);
     let clients = [(); 2].map(|()| member.client());
@@ -247,8 +249,10 @@ fn requests_that_never_end_make_room_for_those_that_do() {
     for mut client in &clients {
         client.write_all(&half).unwrap();
     }
-    wait("the budget is exhausted", || member.metrics.held_bytes.get() == HELD as i64);
+    wait("the budget is exhausted", || {
+        member.metrics.held_bytes.get() == HELD as i64
+    });
     member.write(&[&vec![7; 1_000_000]]);
-    assert!(member.metrics.dismissed.get() > 0);
+    assert!(member.metrics.evicted.get() > 0);
     member.stop();
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use ::http::Uri;
 use axum::Json;
 use axum::extract::State;
-use quorate_commit_log_core::{Broker, ErrorCode, GroupLook, Offset, ReadPartition};
+use quorate_commit_log_core::{Broker, ConsumerPosition, ErrorCode, GroupOverview, Offset};
 use quorate_node::http::parameters::Parameters;
 use serde::Serialize;
 
-use super::refused::{Refused, moved, not_served, nothing};
+use super::error::{ErrorResponse, moved, not_found, unavailable};
 use super::{Api, Name, name};
 
 #[derive(Serialize)]
@@ -50,17 +50,17 @@ struct Partition {
 }
 
 /// The consumer lag in one partition.
-fn lag(partition: &ReadPartition) -> Option<Offset> {
-    Some((partition.end? - partition.next?).max(0))
+fn lag(partition: &ConsumerPosition) -> Option<Offset> {
+    Some((partition.end? - partition.committed?).max(0))
 }
 
 impl Group {
-    fn of(name: String, look: GroupLook) -> Self {
-        let lags = look.partitions.values().filter_map(lag);
+    fn of(name: String, overview: GroupOverview) -> Self {
+        let lags = overview.partitions.values().filter_map(lag);
         Self {
             name,
-            state: look.state,
-            members: look.members,
+            state: overview.state,
+            members: overview.members,
             lag: lags.sum(),
             partitions: Vec::new(),
         }
@@ -68,11 +68,11 @@ impl Group {
 }
 
 impl Partition {
-    fn of((topic, partition): (String, i32), read: ReadPartition) -> Self {
+    fn of((topic, partition): (String, i32), read: ConsumerPosition) -> Self {
         Self {
             topic,
             partition,
-            next: read.next,
+            next: read.committed,
             end: read.end,
             lag: lag(&read),
             read_by: read.reader,
@@ -81,20 +81,23 @@ impl Partition {
 }
 
 /// `GET /groups`: the groups that this broker coordinates.
-pub async fn all(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>, Refused> {
+pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>, ErrorResponse> {
     Parameters::of(&uri, &[])?;
-    let errand = |broker: &mut Broker| {
+    let job = |broker: &mut Broker| {
         let names = broker.groups().into_iter();
         let groups = names.filter_map(|name| {
-            let look = broker.group_look(&name).ok()?;
-            Some(Group::of(name, look))
+            let overview = broker.group_overview(&name).ok()?;
+            Some(Group::of(name, overview))
         });
         let groups: Vec<_> = groups.collect();
-        let others = broker.hosts_of_groups().into_iter().map(str::to_owned);
+        let others = broker
+            .other_coordinator_hosts()
+            .into_iter()
+            .map(str::to_owned);
         (groups, others.collect::<Vec<_>>())
     };
-    let (groups, others) = api.ask(errand).await?;
-    let more_at = others.iter().map(|host| api.on(host, uri.path()));
+    let (groups, others) = api.with_broker(job).await?;
+    let more_at = others.iter().map(|host| api.url_on(host, uri.path()));
     Ok(Json(Groups {
         groups,
         more_at: more_at.collect(),
@@ -102,40 +105,40 @@ pub async fn all(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Groups>, 
 }
 
 /// `GET /groups/{group}`
-pub async fn one(
+pub async fn describe(
     State(api): State<Arc<Api>>,
     uri: Uri,
     group: Name,
-) -> Result<Json<Group>, Refused> {
+) -> Result<Json<Group>, ErrorResponse> {
     let group = name(group, "group")?;
     Parameters::of(&uri, &[])?;
-    let asked = group.clone();
-    let errand = move |broker: &mut Broker| {
-        let host = broker.host_of_group(&asked).map(str::to_owned);
-        (broker.group_look(&asked), host)
+    let requested = group.clone();
+    let job = move |broker: &mut Broker| {
+        let host = broker.coordinator_host(&requested).map(str::to_owned);
+        (broker.group_overview(&requested), host)
     };
-    let (look, host) = api.ask(errand).await?;
-    match (look, host) {
-        (Ok(look), _) => {
-            let partitions = look.partitions.clone().into_iter();
+    let (overview, host) = api.with_broker(job).await?;
+    match (overview, host) {
+        (Ok(overview), _) => {
+            let partitions = overview.partitions.clone().into_iter();
             let partitions = partitions.map(|(place, read)| Partition::of(place, read));
             Ok(Json(Group {
                 partitions: partitions.collect(),
-                ..Group::of(group, look)
+                ..Group::of(group, overview)
             }))
         }
         (Err(ErrorCode::NOT_COORDINATOR), Some(host)) => {
-            let there = api.on(&host, uri.path());
+            let there = api.url_on(&host, uri.path());
             Err(moved(&format!("Group {group}"), there))
         }
         // There is no coordinator until the first group exists.
         (Err(ErrorCode::GROUP_ID_NOT_FOUND), _) | (Err(ErrorCode::NOT_COORDINATOR), None) => {
             let detail = format!("There is no group {group}, as far as this broker knows.");
-            Err(nothing("no-such-group", "No such group", detail).into())
+            Err(not_found("no-such-group", "No such group", detail).into())
         }
         (Err(error), _) => {
             let detail = format!("Group {group} cannot be described: {error}.");
-            Err(not_served(&detail).into())
+            Err(unavailable(&detail).into())
         }
     }
 }

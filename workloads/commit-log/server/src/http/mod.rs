@@ -1,9 +1,9 @@
 //! The read-only HTTP API for topics, records and groups. A broker serves what it has, and points to the broker that has the
 //! rest.
 
+mod error;
 mod groups;
 mod records;
-mod refused;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -17,24 +17,24 @@ use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
 use axum::routing::{MethodRouter, get};
 use quorate_commit_log_core::Broker;
-use quorate_commit_log_core::cluster::State;
-use quorate_node::http::problem::{Refusal, bad_request, no_such_method, no_such_path};
+use quorate_commit_log_core::cluster::ClusterMetadata;
+use quorate_node::http::problem::{ApiError, bad_request, no_such_method, no_such_path};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use self::refused::{Refused, not_served};
-use crate::data::Door;
+use self::error::{ErrorResponse, unavailable};
+use crate::data::BrokerHandle;
 
 /// How long a request waits for the data thread.
-const PATIENCE: Duration = Duration::from_secs(10);
+const JOB_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limit on concurrent record reads, because decompression takes memory.
-const MOST_LOOKING: usize = 4;
+const MAX_CONCURRENT_READS: usize = 4;
 
 /// The state that the handlers share.
 pub struct Api {
-    door: Door,
-    looking: Semaphore,
-    own: i32,
+    broker: BrokerHandle,
+    read_permits: Semaphore,
+    broker_id: i32,
     /// The scheme and port of this API, which are the same on all brokers.
     scheme: &'static str,
     port: u16,
@@ -45,11 +45,11 @@ type Name = Result<Path<String>, PathRejection>;
 
 impl Api {
     /// Creates the API of one broker.
-    pub fn new(door: Door, own: i32, (scheme, port): (&'static str, u16)) -> Self {
+    pub fn new(broker: BrokerHandle, broker_id: i32, (scheme, port): (&'static str, u16)) -> Self {
         Self {
-            door,
-            looking: Semaphore::new(MOST_LOOKING),
-            own,
+            broker,
+            read_permits: Semaphore::new(MAX_CONCURRENT_READS),
+            broker_id,
             scheme,
             port,
         }
@@ -61,11 +61,11 @@ impl Api {
             method.fallback(|method: Method| async move { no_such_method(method.as_str()) })
         };
         Router::new()
-            .route("/topics", only(get(topics::all)))
-            .route("/topics/{topic}", only(get(topics::one)))
+            .route("/topics", only(get(topics::list)))
+            .route("/topics/{topic}", only(get(topics::describe)))
             .route("/topics/{topic}/records", only(get(records::records)))
-            .route("/groups", only(get(groups::all)))
-            .route("/groups/{group}", only(get(groups::one)))
+            .route("/groups", only(get(groups::list)))
+            .route("/groups/{group}", only(get(groups::describe)))
             .fallback(|uri: Uri| async move {
                 let api = "/topics, /topics/{topic}, /topics/{topic}/records, /groups and /groups/{group}";
                 no_such_path(uri.path(), api)
@@ -74,22 +74,23 @@ impl Api {
     }
 
     /// Runs a job on the data thread.
-    async fn ask<T: Send + 'static>(
+    async fn with_broker<T: Send + 'static>(
         &self,
-        errand: impl FnOnce(&mut Broker) -> T + Send + 'static,
-    ) -> Result<T, Refused> {
-        let came = timeout(PATIENCE, self.door.run(errand)).await;
-        let came = came.ok().flatten();
-        came.ok_or_else(|| not_served("The broker is stopping or overloaded.").into())
+        job: impl FnOnce(&mut Broker) -> T + Send + 'static,
+    ) -> Result<T, ErrorResponse> {
+        let result = timeout(JOB_TIMEOUT, self.broker.run(job)).await;
+        let result = result.ok().flatten();
+        result.ok_or_else(|| unavailable("The broker is stopping or overloaded.").into())
     }
 
     /// The broker's current cluster metadata.
-    async fn state(&self) -> Result<Arc<State>, Refused> {
-        self.ask(|broker| Arc::clone(broker.agreed())).await
+    async fn metadata(&self) -> Result<Arc<ClusterMetadata>, ErrorResponse> {
+        self.with_broker(|broker| Arc::clone(broker.cluster_metadata()))
+            .await
     }
 
     /// The URL of a path on another broker.
-    fn on(&self, host: &str, path: &str) -> String {
+    fn url_on(&self, host: &str, path: &str) -> String {
         let host = match host.contains(':') {
             true => format!("[{host}]"),
             false => host.to_owned(),
@@ -98,7 +99,7 @@ impl Api {
     }
 }
 
-fn name(name: Name, field: &str) -> Result<String, Refusal> {
+fn name(name: Name, field: &str) -> Result<String, ApiError> {
     let name = name.map_err(|error| bad_request(field, error.body_text()))?;
     Ok(name.0)
 }

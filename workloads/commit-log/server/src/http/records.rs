@@ -6,14 +6,14 @@ use ::http::Uri;
 use axum::Json;
 use axum::extract::State;
 use bytes::Bytes;
-use quorate_commit_log_core::{Broker, ErrorCode, Look, Millis, Offset};
+use quorate_commit_log_core::{Broker, ErrorCode, Millis, Offset, RecordPage};
 use quorate_node::http::base64::Base64;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request, busy, internal};
+use quorate_node::http::problem::{ApiError, bad_request, busy, internal};
 use serde::Serialize;
 use tokio::task::spawn_blocking;
 
-use super::refused::{Refused, moved, not_served};
+use super::error::{ErrorResponse, moved, unavailable};
 use super::topics::no_topic;
 use super::{Api, Name, name};
 
@@ -22,12 +22,12 @@ const FROM: &str = "from";
 const LIMIT: &str = "limit";
 
 /// The default and the maximum of `limit`.
-const RECORDS: usize = 10;
-const MOST_RECORDS: usize = 1000;
+const DEFAULT_LIMIT: usize = 10;
+const MAX_LIMIT: usize = 1000;
 /// Limit on the batch bytes read, unless one batch is larger, and on the record bytes returned.
-const MOST_BYTES: usize = 1 << 20;
+const MAX_BYTES: usize = 1 << 20;
 /// A longer key or value is truncated.
-const MOST_SHOWN: usize = 64 << 10;
+const MAX_SHOWN_BYTES: usize = 64 << 10;
 
 #[derive(Serialize)]
 pub struct Records {
@@ -39,12 +39,12 @@ pub struct Records {
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Partition {
-    Here(Here),
-    Elsewhere(Elsewhere),
+    Here(LocalPartition),
+    Elsewhere(RemotePartition),
 }
 
 #[derive(Serialize)]
-struct Here {
+struct LocalPartition {
     partition: usize,
     /// The committed offset range.
     start: Offset,
@@ -58,7 +58,7 @@ struct Here {
 }
 
 #[derive(Serialize)]
-struct Elsewhere {
+struct RemotePartition {
     partition: usize,
     /// The URL on the leader; absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -70,8 +70,8 @@ struct Elsewhere {
 struct Record {
     offset: Offset,
     timestamp: Millis,
-    key: Option<Part>,
-    value: Option<Part>,
+    key: Option<Payload>,
+    value: Option<Payload>,
     /// The full length of a truncated value.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_bytes: Option<usize>,
@@ -80,15 +80,15 @@ struct Record {
 /// A key or a value.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
-pub enum Part {
+pub enum Payload {
     Text(String),
     Binary { base64: Base64 },
 }
 
-impl Part {
+impl Payload {
     /// Uses text for UTF-8 without control characters other than line ends and tabs, and base64 otherwise.
     pub fn of(bytes: &[u8]) -> Self {
-        let shown = &bytes[..bytes.len().min(MOST_SHOWN)];
+        let shown = &bytes[..bytes.len().min(MAX_SHOWN_BYTES)];
         let text = match std::str::from_utf8(shown) {
             Ok(text) => Some(text),
             // The truncation split a character.
@@ -112,7 +112,7 @@ impl Part {
 
 /// The remaining response budget.
 #[derive(Clone, Copy)]
-struct Room {
+struct Budget {
     records: usize,
     bytes: usize,
 }
@@ -123,55 +123,55 @@ impl Record {
         Self {
             offset,
             timestamp,
-            key: key.map(Part::of),
-            value: value.map(Part::of),
-            value_bytes: length.filter(|length| *length > MOST_SHOWN),
+            key: key.map(Payload::of),
+            value: value.map(Payload::of),
+            value_bytes: length.filter(|length| *length > MAX_SHOWN_BYTES),
         }
     }
 }
 
-impl Here {
+impl LocalPartition {
     /// Converts a page within the record limit and the budget. Also returns the remaining budget.
-    fn of(partition: usize, look: &Look, most: usize, mut room: Room) -> (Self, Room) {
+    fn of(partition: usize, page: &RecordPage, max: usize, mut budget: Budget) -> (Self, Budget) {
         let mut records = Vec::new();
-        let looked = look.records(|record| {
-            if records.len() == most.min(room.records) || room.bytes == 0 {
+        let page_end = page.records(|record| {
+            if records.len() == max.min(budget.records) || budget.bytes == 0 {
                 return false;
             }
             let parts = [record.key, record.value].into_iter().flatten();
-            let shown: usize = parts.map(|part| part.len().min(MOST_SHOWN)).sum();
-            room.bytes = room.bytes.saturating_sub(shown);
+            let shown: usize = parts.map(|part| part.len().min(MAX_SHOWN_BYTES)).sum();
+            budget.bytes = budget.bytes.saturating_sub(shown);
             let (offset, timestamp) = (record.offset, record.timestamp);
             records.push(Record::of(offset, timestamp, record.key, record.value));
             true
         });
-        room.records -= records.len();
+        budget.records -= records.len();
         let here = Self {
             partition,
-            start: look.there.start,
-            end: look.there.end,
+            start: page.committed.start,
+            end: page.committed.end,
             records,
-            next: looked.next,
-            unreadable: looked.unreadable,
+            next: page_end.next,
+            unreadable: page_end.unreadable,
         };
-        (here, room)
+        (here, budget)
     }
 }
 
 /// The parsed query parameters.
-struct Wanted {
+struct Query {
     partition: Option<usize>,
     from: Option<usize>,
     limit: usize,
 }
 
-impl Wanted {
-    fn of(uri: &Uri) -> Result<Self, Refusal> {
+impl Query {
+    fn of(uri: &Uri) -> Result<Self, ApiError> {
         let given = Parameters::of(uri, &[PARTITION, FROM, LIMIT])?;
-        let limit = given.number(LIMIT)?.unwrap_or(RECORDS);
-        if !(1..=MOST_RECORDS).contains(&limit) {
-            let words = format!("It must be 1 to {MOST_RECORDS}.");
-            return Err(bad_request(LIMIT, words));
+        let limit = given.number(LIMIT)?.unwrap_or(DEFAULT_LIMIT);
+        if !(1..=MAX_LIMIT).contains(&limit) {
+            let message = format!("It must be 1 to {MAX_LIMIT}.");
+            return Err(bad_request(LIMIT, message));
         }
         Ok(Self {
             partition: given.number(PARTITION)?,
@@ -181,11 +181,11 @@ impl Wanted {
     }
 
     /// Checks that the requested partition exists.
-    fn check(&self, partitions: usize) -> Result<(), Refusal> {
+    fn check(&self, partitions: usize) -> Result<(), ApiError> {
         match self.partition {
             Some(partition) if partition >= partitions => {
-                let words = format!("The topic has {partitions} partitions, numbered from 0.");
-                Err(bad_request(PARTITION, words))
+                let message = format!("The topic has {partitions} partitions, numbered from 0.");
+                Err(bad_request(PARTITION, message))
             }
             _ => Ok(()),
         }
@@ -204,45 +204,46 @@ pub async fn records(
     State(api): State<Arc<Api>>,
     uri: Uri,
     topic: Name,
-) -> Result<Json<Records>, Refused> {
+) -> Result<Json<Records>, ErrorResponse> {
     let topic = name(topic, "topic")?;
-    let wanted = Wanted::of(&uri)?;
-    let permit = api.looking.try_acquire();
+    let query = Query::of(&uri)?;
+    let permit = api.read_permits.try_acquire();
     let _permit = permit.map_err(|_| busy("too many record reads are in progress"))?;
-    let state = api.state().await?;
+    let state = api.metadata().await?;
     let known = state.topics.get(&topic).ok_or_else(|| no_topic(&topic))?;
-    wanted.check(known.partitions.len())?;
-    let shown = match wanted.partition {
+    query.check(known.partitions.len())?;
+    let shown = match query.partition {
         Some(_) => 1,
         None => known.partitions.len(),
     };
-    let each = wanted.limit.div_ceil(shown.max(1));
-    let mut room = Room {
-        records: wanted.limit,
-        bytes: MOST_BYTES,
+    let each = query.limit.div_ceil(shown.max(1));
+    let mut budget = Budget {
+        records: query.limit,
+        bytes: MAX_BYTES,
     };
     let mut partitions = Vec::new();
-    for (partition, keepers) in known.partitions.iter().enumerate() {
-        if wanted.partition.is_some_and(|one| one != partition) {
+    for (partition, partition_state) in known.partitions.iter().enumerate() {
+        if query.partition.is_some_and(|one| one != partition) {
             continue;
         }
-        if room.records == 0 || room.bytes == 0 {
+        if budget.records == 0 || budget.bytes == 0 {
             break;
         }
         let place = (topic.clone(), partition);
-        match api.look(place, wanted.from, each, room).await? {
+        match api.read_page(place, query.from, each, budget).await? {
             Ok((here, left)) => {
                 partitions.push(Partition::Here(here));
-                room = left;
+                budget = left;
             }
             Err(error) => {
-                let at = api.leader(&state, keepers, &wanted.path(uri.path(), partition));
-                if wanted.partition.is_some() {
+                let at =
+                    api.leader_url(&state, partition_state, &query.path(uri.path(), partition));
+                if query.partition.is_some() {
                     let what = format!("Partition {partition} of {topic}");
-                    let lost = || not_served(&format!("{what} cannot be read: {error}.")).into();
+                    let lost = || unavailable(&format!("{what} cannot be read: {error}.")).into();
                     return Err(at.map_or_else(lost, |at| moved(&what, at)));
                 }
-                partitions.push(Partition::Elsewhere(Elsewhere { partition, at }));
+                partitions.push(Partition::Elsewhere(RemotePartition { partition, at }));
             }
         }
     }
@@ -251,26 +252,26 @@ pub async fn records(
 
 impl Api {
     /// Reads a page from a local replica.
-    async fn look(
+    async fn read_page(
         &self,
         (topic, partition): (String, usize),
         from: Option<usize>,
-        most: usize,
-        room: Room,
-    ) -> Result<Result<(Here, Room), ErrorCode>, Refused> {
+        max: usize,
+        budget: Budget,
+    ) -> Result<Result<(LocalPartition, Budget), ErrorCode>, ErrorResponse> {
         // An offset that overflows is past any log end.
         let from = from.map(|from| Offset::try_from(from).unwrap_or(Offset::MAX));
-        let errand = move |broker: &mut Broker| {
-            broker.look(&topic, partition as i32, from, most as Offset, room.bytes)
+        let job = move |broker: &mut Broker| {
+            broker.browse(&topic, partition as i32, from, max as Offset, budget.bytes)
         };
-        let look = match self.ask(errand).await? {
-            Ok(look) => look,
+        let page = match self.with_broker(job).await? {
+            Ok(page) => page,
             Err(error) => return Ok(Err(error)),
         };
         // Decompression is slow, so it runs on a blocking thread.
-        let told = spawn_blocking(move || Here::of(partition, &look, most, room)).await;
-        let told = told.map_err(|_| internal("The records could not be shown."))?;
-        Ok(Ok(told))
+        let shown = spawn_blocking(move || LocalPartition::of(partition, &page, max, budget)).await;
+        let shown = shown.map_err(|_| internal("The records could not be shown."))?;
+        Ok(Ok(shown))
     }
 }
 

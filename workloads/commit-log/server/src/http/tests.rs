@@ -10,15 +10,15 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::data::tests::Member;
 
-struct Site {
+struct TestServer {
     member: Member,
     address: SocketAddr,
 }
 
-impl Site {
+impl TestServer {
     fn start() -> Self {
         let member = Member::start(&MemFs::default());
-        let door = member.running.door.clone();
+        let door = member.running.broker.clone();
         let routes = Api::new(door, 0, ("http", 7070)).routes();
         let listener = member.runtime.block_on(TcpListener::bind("127.0.0.1:0"));
         let listener = listener.unwrap();
@@ -30,27 +30,27 @@ impl Site {
     }
 
     /// Sends a request and returns the status and the JSON body.
-    fn ask(&self, request: &str) -> (u16, Value) {
+    fn request(&self, request: &str) -> (u16, Value) {
         let mut stream = TcpStream::connect(self.address).unwrap();
         let head = format!("{request} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n");
         stream.write_all(head.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
         let status = head.split(' ').nth(1).unwrap().parse().unwrap();
         (status, serde_json::from_str(body).unwrap_or_default())
     }
 
     fn get(&self, path: &str) -> Value {
-        let (status, document) = self.ask(&format!("GET {path}"));
+        let (status, document) = self.request(&format!("GET {path}"));
         assert_eq!(status, 200, "{document}");
         document
     }
 }
 
 #[test]
-fn records_are_told_as_text_where_they_are_text_and_within_bounds() {
-    let site = Site::start();
+fn records_are_returned_as_text_or_base64_within_limits() {
+    let site = TestServer::start();
     let long = vec![b'x'; 100_000];
     site.member.write(&["grüße\n".as_bytes(), &[0, 255], &long]);
     let all = site.get("/topics/t/records");
@@ -65,9 +65,9 @@ fn records_are_told_as_text_where_they_are_text_and_within_bounds() {
         (&Value::Null, &json!("grüße\n"))
     );
     assert_eq!(records[1]["value"], json!({ "base64": "AP8=" }));
-    let told = records[2]["value"].as_str().unwrap();
+    let shown = records[2]["value"].as_str().unwrap();
     assert_eq!(
-        (told.len(), &records[2]["valueBytes"]),
+        (shown.len(), &records[2]["valueBytes"]),
         (64 << 10, &json!(100_000))
     );
     let one = site.get("/topics/t/records?partition=0&from=1&limit=1");
@@ -81,8 +81,8 @@ fn records_are_told_as_text_where_they_are_text_and_within_bounds() {
 }
 
 #[test]
-fn topics_and_groups_are_told_and_what_is_wrong_is_named() {
-    let site = Site::start();
+fn topics_and_groups_are_listed_and_errors_name_the_field() {
+    let site = TestServer::start();
     site.member.write(&[b"a"]);
     let line =
         json!({ "name": "t", "partitions": 1, "replicas": 3, "lagging": 0, "leaderless": 0 });
@@ -101,7 +101,7 @@ fn topics_and_groups_are_told_and_what_is_wrong_is_named() {
         ("GET /", 404, Value::Null),
         ("DELETE /topics/t", 405, Value::Null),
     ] {
-        let (found, problem) = site.ask(request);
+        let (found, problem) = site.request(request);
         assert_eq!((found, &problem["field"]), (status, &field), "{request}");
     }
     site.member.stop();

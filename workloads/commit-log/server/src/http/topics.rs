@@ -7,23 +7,23 @@ use std::sync::Arc;
 use ::http::Uri;
 use axum::Json;
 use axum::extract::State;
-use quorate_commit_log_core::cluster::{self, Keepers, Topic};
+use quorate_commit_log_core::cluster::{self, PartitionState, Topic};
 use quorate_commit_log_core::{Broker, Offset};
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::Refusal;
+use quorate_node::http::problem::ApiError;
 use serde::Serialize;
 
-use super::refused::{Refused, nothing};
+use super::error::{ErrorResponse, not_found};
 use super::{Api, Name, name};
 
 #[derive(Serialize)]
 pub struct Topics {
-    topics: Vec<Line>,
+    topics: Vec<TopicSummary>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Line {
+struct TopicSummary {
     name: String,
     partitions: usize,
     /// The target replication factor.
@@ -34,33 +34,33 @@ struct Line {
     leaderless: usize,
 }
 
-impl Line {
+impl TopicSummary {
     fn of(name: &str, topic: &Topic) -> Self {
         let count =
-            |is_such: fn(&&Keepers) -> bool| topic.partitions.iter().filter(is_such).count();
+            |is_such: fn(&&PartitionState) -> bool| topic.partitions.iter().filter(is_such).count();
         Self {
             name: name.to_owned(),
             partitions: topic.partitions.len(),
             replicas: topic.replicas,
-            lagging: count(|one| one.in_sync.len() < one.replicas.len()),
-            leaderless: count(|one| one.leader == Keepers::NOBODY),
+            lagging: count(|one| one.isr.len() < one.replicas.len()),
+            leaderless: count(|one| one.leader == PartitionState::NO_LEADER),
         }
     }
 }
 
 /// `GET /topics`
-pub async fn all(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Topics>, Refused> {
+pub async fn list(State(api): State<Arc<Api>>, uri: Uri) -> Result<Json<Topics>, ErrorResponse> {
     Parameters::of(&uri, &[])?;
-    let state = api.state().await?;
+    let state = api.metadata().await?;
     let topics = state.topics.iter();
-    let topics = topics.map(|(name, topic)| Line::of(name, topic));
+    let topics = topics.map(|(name, topic)| TopicSummary::of(name, topic));
     Ok(Json(Topics {
         topics: topics.collect(),
     }))
 }
 
 #[derive(Serialize)]
-pub struct One {
+pub struct TopicDetails {
     name: String,
     /// The topic's config overrides.
     settings: BTreeMap<String, String>,
@@ -86,38 +86,43 @@ struct Partition {
 }
 
 /// `GET /topics/{topic}`
-pub async fn one(State(api): State<Arc<Api>>, uri: Uri, topic: Name) -> Result<Json<One>, Refused> {
+pub async fn describe(
+    State(api): State<Arc<Api>>,
+    uri: Uri,
+    topic: Name,
+) -> Result<Json<TopicDetails>, ErrorResponse> {
     let topic = name(topic, "topic")?;
     Parameters::of(&uri, &[])?;
-    let asked = topic.clone();
-    let errand = move |broker: &mut Broker| {
-        let state = Arc::clone(broker.agreed());
+    let requested = topic.clone();
+    let job = move |broker: &mut Broker| {
+        let state = Arc::clone(broker.cluster_metadata());
         let partitions = state
             .topics
-            .get(&asked)
+            .get(&requested)
             .map_or(0, |one| one.partitions.len());
-        let seen = (0..partitions as i32).map(|index| broker.seen(&asked, index));
-        let seen: Vec<Option<Range<Offset>>> = seen.collect();
-        (state, seen)
+        let committed =
+            (0..partitions as i32).map(|index| broker.committed_range(&requested, index));
+        let committed: Vec<Option<Range<Offset>>> = committed.collect();
+        (state, committed)
     };
-    let (state, seen) = api.ask(errand).await?;
+    let (state, committed) = api.with_broker(job).await?;
     let known = state.topics.get(&topic).ok_or_else(|| no_topic(&topic))?;
-    let partitions = known.partitions.iter().zip(seen).enumerate();
-    let partitions = partitions.map(|(partition, (keepers, seen))| Partition {
+    let partitions = known.partitions.iter().zip(committed).enumerate();
+    let partitions = partitions.map(|(partition, (partition_state, committed))| Partition {
         partition,
-        leader: Some(keepers.leader).filter(|leader| *leader != Keepers::NOBODY),
-        replicas: keepers.replicas.clone(),
-        in_sync: keepers.in_sync.clone(),
-        start: seen.as_ref().map(|seen| seen.start),
-        end: seen.as_ref().map(|seen| seen.end),
-        at: match seen {
+        leader: Some(partition_state.leader).filter(|leader| *leader != PartitionState::NO_LEADER),
+        replicas: partition_state.replicas.clone(),
+        in_sync: partition_state.isr.clone(),
+        start: committed.as_ref().map(|committed| committed.start),
+        end: committed.as_ref().map(|committed| committed.end),
+        at: match committed {
             Some(_) => None,
-            None => api.leader(&state, keepers, uri.path()),
+            None => api.leader_url(&state, partition_state, uri.path()),
         },
     });
     let settings = known.settings.iter().cloned();
     let settings = settings.filter_map(|setting| Some((setting.name, setting.value?)));
-    Ok(Json(One {
+    Ok(Json(TopicDetails {
         settings: settings.collect(),
         partitions: partitions.collect(),
         name: topic,
@@ -126,15 +131,20 @@ pub async fn one(State(api): State<Arc<Api>>, uri: Uri, topic: Name) -> Result<J
 
 impl Api {
     /// The URL of a path on a partition's leader, unless that is this broker.
-    pub fn leader(&self, state: &cluster::State, keepers: &Keepers, path: &str) -> Option<String> {
-        let other = Some(keepers.leader).filter(|leader| *leader != self.own);
+    pub fn leader_url(
+        &self,
+        state: &cluster::ClusterMetadata,
+        partition_state: &PartitionState,
+        path: &str,
+    ) -> Option<String> {
+        let other = Some(partition_state.leader).filter(|leader| *leader != self.broker_id);
         let member = state.brokers.get(&other?)?;
-        Some(self.on(&member.host, path))
+        Some(self.url_on(&member.host, path))
     }
 }
 
 /// 404.
-pub fn no_topic(topic: &str) -> Refusal {
+pub fn no_topic(topic: &str) -> ApiError {
     let detail = format!("There is no topic {topic}. /topics lists all topics.");
-    nothing("no-such-topic", "No such topic", detail)
+    not_found("no-such-topic", "No such topic", detail)
 }

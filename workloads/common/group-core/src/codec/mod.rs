@@ -11,14 +11,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::fitness::Fitness;
+use crate::health::NodeHealth;
 use crate::message::{PeerBody, PeerMessage};
 use crate::proto::{self, CodecError};
 use raft::RaftProto;
 use reply::ReplyProto;
 
 /// Cap on the write latency that a peer reports, so that arithmetic on it cannot overflow.
-const MAX_WRITE: Duration = Duration::from_secs(3600);
+const MAX_WRITE_LATENCY: Duration = Duration::from_secs(3600);
 
 /// Encodes a peer message.
 pub fn encode_message(message: &PeerMessage) -> Bytes {
@@ -59,7 +59,7 @@ pub fn encode_message(message: &PeerMessage) -> Bytes {
     Envelope {
         group: message.group,
         kind: Some(kind),
-        fitness: message.fitness.map(FitnessProto::from),
+        fitness: message.health.map(NodeHealthProto::from),
     }
     .encode_to_vec()
     .into()
@@ -105,7 +105,7 @@ pub fn decode_message(bytes: Bytes) -> Result<PeerMessage, CodecError> {
     Ok(PeerMessage {
         group: envelope.group,
         body,
-        fitness: envelope.fitness.map(Fitness::from),
+        health: envelope.fitness.map(NodeHealth::from),
     })
 }
 
@@ -116,11 +116,11 @@ struct Envelope {
     #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8")]
     kind: Option<Kind>,
     #[prost(message, optional, tag = "9")]
-    fitness: Option<FitnessProto>,
+    fitness: Option<NodeHealthProto>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct FitnessProto {
+struct NodeHealthProto {
     #[prost(uint64, tag = "1")]
     still_ms: u64,
     #[prost(uint64, optional, tag = "2")]
@@ -129,24 +129,26 @@ struct FitnessProto {
     full: bool,
 }
 
-impl From<Fitness> for FitnessProto {
-    fn from(fitness: Fitness) -> Self {
-        let whole = |number: u128| u64::try_from(number).unwrap_or(u64::MAX);
+impl From<NodeHealth> for NodeHealthProto {
+    fn from(fitness: NodeHealth) -> Self {
+        let saturate = |number: u128| u64::try_from(number).unwrap_or(u64::MAX);
         Self {
-            still_ms: whole(fitness.still.as_millis()),
-            write_us: fitness.write.map(|write| whole(write.as_micros())),
+            still_ms: saturate(fitness.stalled_for.as_millis()),
+            write_us: fitness
+                .write_latency
+                .map(|write| saturate(write.as_micros())),
             full: fitness.full,
         }
     }
 }
 
-impl From<FitnessProto> for Fitness {
-    fn from(fitness: FitnessProto) -> Self {
+impl From<NodeHealthProto> for NodeHealth {
+    fn from(fitness: NodeHealthProto) -> Self {
         Self {
-            still: Duration::from_millis(fitness.still_ms),
-            write: fitness
+            stalled_for: Duration::from_millis(fitness.still_ms),
+            write_latency: fitness
                 .write_us
-                .map(|write| Duration::from_micros(write).min(MAX_WRITE)),
+                .map(|write| Duration::from_micros(write).min(MAX_WRITE_LATENCY)),
             full: fitness.full,
         }
     }

@@ -2,8 +2,8 @@
 
 use quorate_raft::MemberId;
 
-use crate::ask::{Refused, Reply};
 use crate::proto::{self, CodecError};
+use crate::request::{Refused, Reply};
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ReplyProto {

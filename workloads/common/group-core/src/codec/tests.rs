@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use quorate_raft::{Body, Conflict, Entry, MemberId, Message, Payload, SnapshotMeta};
 
 use super::*;
-use crate::ask::{Refused, Reply};
+use crate::request::{Refused, Reply};
 use crate::testing::configuration;
 use crate::types::{Outcome, SnapshotFile};
 
@@ -120,7 +120,7 @@ fn bodies() -> Vec<PeerBody> {
 
 fn replies() -> Vec<Reply> {
     let outcomes = [
-        Outcome::Answer(Bytes::new()),
+        Outcome::Response(Bytes::new()),
         Outcome::Opened {
             session: 5,
             lifetime_ms: 60_000,
@@ -151,32 +151,32 @@ fn replies() -> Vec<Reply> {
 }
 
 #[test]
-fn what_was_encoded_comes_back() {
-    let told = Fitness {
-        still: Duration::from_millis(7),
-        write: Some(Duration::from_micros(1300)),
+fn messages_round_trip() {
+    let sample_health = NodeHealth {
+        stalled_for: Duration::from_millis(7),
+        write_latency: Some(Duration::from_micros(1300)),
         full: true,
     };
     for (body, fitness) in bodies()
         .into_iter()
-        .zip([None, Some(told)].into_iter().cycle())
+        .zip([None, Some(sample_health)].into_iter().cycle())
     {
         let message = PeerMessage {
             group: 12,
             body,
-            fitness,
+            health: fitness,
         };
         assert_eq!(decode_message(encode_message(&message)), Ok(message));
     }
 }
 
 #[test]
-fn a_cut_message_is_an_error_or_a_smaller_one_but_never_a_panic() {
+fn truncated_message_does_not_panic() {
     for body in bodies() {
         let bytes = encode_message(&PeerMessage {
             group: 12,
             body,
-            fitness: Some(Fitness::default()),
+            health: Some(NodeHealth::default()),
         });
         for len in 0..bytes.len() {
             let _ = decode_message(bytes.slice(..len));

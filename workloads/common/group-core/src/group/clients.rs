@@ -4,28 +4,28 @@ use bytes::Bytes;
 use quorate_raft::{Change, Index, Input as CoreInput, MemberId, Role, Ticket};
 
 use super::Group;
-use crate::ask::{Refused, Reply, Request};
 use crate::command::{Body, Command};
 use crate::machine::check_command;
 use crate::message::PeerBody;
+use crate::pending_requests::{ForwardCopy, Kind, Origin};
 use crate::planted::planted;
-use crate::requests::{Copy, Kind, Origin};
+use crate::request::{Refused, Reply, Request};
 use crate::round::Round;
 
 impl Group {
     /// Handles a request. [`Request::Bootstrap`] and [`Request::Quarantine`] are handled earlier, for all groups.
     pub(crate) fn request(&mut self, ticket: Ticket, request: Request, round: &mut Round<'_>) {
-        if self.gone {
+        if self.self_removed {
             let why = "this member was removed from the group".to_owned();
             return round.reply(ticket, Reply::Refused(Refused::OutOfService(why)));
         }
         let max_sessions = round.shared.config.max_sessions;
         let taken = match request {
             Request::Write(write) => self.command(ticket, Body::write(write, 0), round),
-            Request::NewWrite { level, write } => {
+            Request::VersionedWrite { level, write } => {
                 self.command(ticket, Body::write(write, level), round)
             }
-            Request::Raise { level } => self.command(ticket, Body::Raise(level), round),
+            Request::RaiseLevel { level } => self.command(ticket, Body::RaiseLevel(level), round),
             Request::OpenSession { lifetime_ms } => {
                 let body = Body::Open {
                     lifetime_ms,
@@ -45,20 +45,28 @@ impl Group {
             Request::Change { expected, change } => self.change(ticket, expected, change, round),
             Request::Transfer { to } => self
                 .admit(Origin::Client(ticket), Kind::Transfer, 0, round)
-                .map(|mark| {
-                    let to = to.or_else(|| Some(self.successor(round)?.1));
-                    self.core(CoreInput::Transfer { ticket: mark, to }, round);
+                .map(|request_id| {
+                    let to = to.or_else(|| Some(self.best_transferee(round)?.1));
+                    self.step_raft(
+                        CoreInput::Transfer {
+                            ticket: request_id,
+                            to,
+                        },
+                        round,
+                    );
                 }),
             Request::Snapshot => round.shared.admit(0).map(|()| {
-                self.flush_first.push(ticket);
-                self.compaction.ask(0);
+                self.awaiting_flush.push(ticket);
+                self.compaction.request(0);
             }),
             // The group already exists.
             Request::Bootstrap { .. } => {
                 round.reply(ticket, Reply::Done);
                 Ok(())
             }
-            Request::SetAside { .. } => Err(Refused::SetAside("this member is not damaged".into())),
+            Request::Quarantine { .. } => {
+                Err(Refused::Quarantine("this member is not damaged".into()))
+            }
         };
         if let Err(refused) = taken {
             round.reply(ticket, Reply::Refused(refused));
@@ -74,14 +82,18 @@ impl Group {
     ) -> Result<(), Refused> {
         let body = self.checked(body, round)?;
         if self.raft.role() == Role::Leader {
-            self.check_room(round)?;
+            self.check_free_space(round)?;
             return self.propose(Origin::Client(ticket), body, round);
         }
-        let command = Command { led_ms: 0, body }.encode();
+        let command = Command {
+            leader_time_ms: 0,
+            body,
+        }
+        .encode();
         let leader = self.raft.leader().ok_or_else(|| self.no_leader())?;
-        let mark = self.admit(Origin::Client(ticket), Kind::Command, command.len(), round)?;
-        self.requests.forwarded(mark, leader);
-        self.forward(leader, mark, command, round);
+        let request_id = self.admit(Origin::Client(ticket), Kind::Command, command.len(), round)?;
+        self.requests.forwarded(request_id, leader);
+        self.forward(leader, request_id, command, round);
         Ok(())
     }
 
@@ -90,7 +102,7 @@ impl Group {
         if planted!(ForwardResent) {
             let again = PeerBody::Forward {
                 term,
-                id: round.shared.mark(),
+                id: round.shared.next_request_id(),
                 command: command.clone(),
             };
             self.send(leader, again, None, round);
@@ -101,7 +113,7 @@ impl Group {
     /// Handles a forwarded command. The reply must be true for every duplicate of the message, so only the leader of
     /// `term` accepts it, and only the first copy. A member that may have been that leader before a restart can only reply
     /// `Unknown`.
-    pub(super) fn forwarded(
+    pub(super) fn on_forward(
         &mut self,
         from: MemberId,
         term: u64,
@@ -109,30 +121,32 @@ impl Group {
         command: Bytes,
         round: &mut Round<'_>,
     ) {
-        let leads = self.raft.role() == Role::Leader && self.raft.term() == term;
-        let reply = match self.seen.copy(leads, term, from, id) {
-            Copy::First => match self.take_forwarded(from, leads, id, command, round) {
-                Ok(()) => return,
-                Err(refused) => Reply::Refused(refused),
-            },
-            Copy::Again => return,
-            Copy::Unknown => Reply::Unknown,
+        let is_leader = self.raft.role() == Role::Leader && self.raft.term() == term;
+        let reply = match self.forward_dedup.classify(is_leader, term, from, id) {
+            ForwardCopy::First => {
+                match self.accept_forwarded(from, is_leader, id, command, round) {
+                    Ok(()) => return,
+                    Err(refused) => Reply::Refused(refused),
+                }
+            }
+            ForwardCopy::Duplicate => return,
+            ForwardCopy::Unknown => Reply::Unknown,
         };
-        self.answer([(Origin::Member { from, id }, reply)], round);
+        self.send_replies([(Origin::Member { from, id }, reply)], round);
     }
 
-    fn take_forwarded(
+    fn accept_forwarded(
         &mut self,
         from: MemberId,
-        leads: bool,
+        is_leader: bool,
         id: u64,
         command: Bytes,
         round: &mut Round<'_>,
     ) -> Result<(), Refused> {
-        if !leads || !super::is_member(self.raft.configuration(), from) {
+        if !is_leader || !super::is_member(self.raft.configuration(), from) {
             return Err(self.no_leader());
         }
-        self.check_room(round)?;
+        self.check_free_space(round)?;
         // An undecodable entry in the log would stop every member.
         let command = Command::decode(command).map_err(|error| {
             Refused::OutOfService(format!("the forwarded command cannot be decoded: {error}"))
@@ -153,10 +167,10 @@ impl Group {
 
     /// Refuses writes unless the leader and a quorum have free space. Every member must store what is in the log, and a
     /// member exits when its disk is completely full.
-    fn check_room(&self, round: &Round<'_>) -> Result<(), Refused> {
-        let (me, fitness) = (round.shared.id, &round.shared.fitness);
-        let has_room = |id| id == me || !fitness.is_peer_full(id);
-        match !fitness.is_full() && self.raft.configuration().is_quorum(has_room) {
+    fn check_free_space(&self, round: &Round<'_>) -> Result<(), Refused> {
+        let (me, health) = (round.shared.id, &round.shared.health);
+        let has_room = |id| id == me || !health.is_peer_full(id);
+        match !health.is_full() && self.raft.configuration().is_quorum(has_room) {
             true => Ok(()),
             false => Err(Refused::ReadOnly),
         }
@@ -168,7 +182,7 @@ impl Group {
         let known = round.shared.config.feature_level;
         let (needed, level) = match body {
             Body::Write { level, .. } => (*level, self.level),
-            Body::Raise(level) => (*level, known),
+            Body::RaiseLevel(level) => (*level, known),
             Body::Open { .. } | Body::Close { .. } => return Ok(()),
         };
         match needed <= level {
@@ -188,24 +202,28 @@ impl Group {
         let led = if planted!(SessionsByOwnClock) {
             round.now
         } else {
-            self.raft.led(round.now).unwrap_or_default()
+            self.raft.leader_time(round.now).unwrap_or_default()
         };
         let led_ms = u64::try_from(led.as_millis()).unwrap_or(u64::MAX);
-        let command = Command { led_ms, body }.encode();
+        let command = Command {
+            leader_time_ms: led_ms,
+            body,
+        }
+        .encode();
         let ticket = self.admit(origin, Kind::Command, command.len(), round)?;
-        self.core(CoreInput::Propose { ticket, command }, round);
+        self.step_raft(CoreInput::Propose { ticket, command }, round);
         Ok(())
     }
 
     fn read(&mut self, ticket: Ticket, round: &mut Round<'_>) -> Result<(), Refused> {
         round.shared.admit(0)?;
-        self.reads.arrive(round.shared, round.now, ticket);
+        self.reads.enqueue(round.shared, round.now, ticket);
         Ok(())
     }
 
     pub(super) fn release_reads(&mut self, round: &mut Round<'_>) {
         for ticket in self.reads.release(self.raft.applied()) {
-            round.shared.discharge(0);
+            round.shared.release(0);
             round.reply(ticket, Reply::Ready);
         }
     }
@@ -225,7 +243,7 @@ impl Group {
             return Err(Refused::Removed(*id));
         }
         let ticket = self.admit(Origin::Client(ticket), Kind::Change, 0, round)?;
-        self.core(
+        self.step_raft(
             CoreInput::Change {
                 ticket,
                 expected,

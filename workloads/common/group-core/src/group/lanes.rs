@@ -2,11 +2,11 @@
 
 use quorate_raft::{Entry, Index, Input as CoreInput, MemberId, SnapshotMeta, Term};
 
-use super::{FIRST_LEVEL, Group, pace};
-use crate::apply::leavers;
-use crate::ask::{Refused, Reply};
+use super::{FIRST_LEVEL, Group, send_config};
+use crate::apply::removed_members;
 use crate::message::PeerBody;
 use crate::planted::planted;
+use crate::request::{Refused, Reply};
 use crate::round::Round;
 use crate::types::Outcome;
 use crate::work::{Task, TaskKind, TaskResult};
@@ -19,12 +19,12 @@ const HOLD_FACTOR: u64 = 4;
 
 impl Group {
     /// Starts the next state lane task unless one is running.
-    pub(super) fn pump(&mut self, round: &mut Round<'_>) {
+    pub(super) fn schedule_state_task(&mut self, round: &mut Round<'_>) {
         self.flush_wanted |= self.compaction.begin_flush(&round.shared.config);
         if self.state_busy {
             return;
         }
-        if let Some(snapshot) = self.receiver.whole() {
+        if let Some(snapshot) = self.receiver.complete() {
             if self.raft.wants_snapshot(&snapshot.meta) {
                 self.state_busy = true;
                 let install = self
@@ -46,7 +46,7 @@ impl Group {
             }
         }
         if std::mem::take(&mut self.flush_wanted) {
-            if planted!(LogCutBeyondDurable) {
+            if planted!(CompactsBeyondDurable) {
                 return self.flushed(self.raft.applied(), round);
             }
             self.state_busy = true;
@@ -76,11 +76,11 @@ impl Group {
             }
             TaskResult::Flushed { applied } => {
                 self.state_busy = false;
-                self.state_moved(round);
+                self.on_state_progress(round);
                 self.flushed(applied, round);
             }
             TaskResult::SnapshotTaken(file) => {
-                let actions = self.sender.taken(file, round.now, pace(round));
+                let actions = self.sender.taken(file, round.now, send_config(round));
                 self.send_snapshots(actions, round);
                 self.snapshot_written(&Reply::Done, round);
             }
@@ -90,7 +90,9 @@ impl Group {
                 offset,
                 data,
             } => {
-                let actions = self.sender.read(to, &snapshot, offset, data, pace(round));
+                let actions = self
+                    .sender
+                    .read(to, &snapshot, offset, data, send_config(round));
                 self.send_snapshots(actions, round);
             }
             TaskResult::PartOpened { snapshot, have, .. } => {
@@ -113,7 +115,7 @@ impl Group {
                 self.state_busy = false;
                 self.receiver.end();
             }
-            TaskResult::Removed | TaskResult::StoodAside | TaskResult::NotSetAside(_) => {}
+            TaskResult::Removed | TaskResult::MarkedRemoved | TaskResult::QuarantineFailed(_) => {}
             TaskResult::Failed { task, why } => self.failed(task, &why, round),
             TaskResult::Fatal(why) | TaskResult::Unusable(why) | TaskResult::Unsupported(why) => {
                 return Err(why);
@@ -129,8 +131,8 @@ impl Group {
         round: &mut Round<'_>,
     ) {
         self.state_busy = false;
-        self.state_moved(round);
-        self.core(CoreInput::Applied(index), round);
+        self.on_state_progress(round);
+        self.step_raft(CoreInput::Applied(index), round);
         for (index, term, outcome) in outcomes {
             let answer = self
                 .requests
@@ -138,25 +140,25 @@ impl Group {
                     index,
                     outcome,
                 });
-            self.answer(answer, round);
+            self.send_replies(answer, round);
         }
         while let Some((at, configuration)) = self.upcoming.pop_front_if(|(at, _)| *at <= index) {
             self.removed
-                .extend(leavers(&self.configuration, &configuration));
+                .extend(removed_members(&self.configuration, &configuration));
             self.configuration = configuration;
             if self.configuration.outgoing.is_empty() {
                 let done = self.requests.settled(round.shared, at);
-                self.answer(done, round);
+                self.send_replies(done, round);
             }
         }
         self.release_reads(round);
-        self.gone |= self.removed.contains(&round.shared.id);
+        self.self_removed |= self.removed.contains(&round.shared.id);
     }
 
     /// Reports apply progress to the health monitor.
-    fn state_moved(&mut self, round: &mut Round<'_>) {
-        if std::mem::replace(&mut self.state_waits, !self.queue.is_empty()) {
-            round.shared.fitness.worked(self.state_waits);
+    fn on_state_progress(&mut self, round: &mut Round<'_>) {
+        if std::mem::replace(&mut self.apply_pending, !self.queue.is_empty()) {
+            round.shared.health.apply_progressed(self.apply_pending);
         }
     }
 
@@ -165,19 +167,19 @@ impl Group {
         let (config, applied) = (&round.shared.config, self.raft.applied());
         let room = self.raft.bytes_held() < config.compact_after_bytes.saturating_mul(HOLD_FACTOR);
         let hold = self.sender.lowest().filter(|_| room);
-        let cut = self.compaction.flushed(flushed, applied, config, hold);
+        let compact_to = self.compaction.flushed(flushed, applied, config, hold);
         let before = self.raft.log_start();
-        if cut > before.index {
-            self.core(CoreInput::Compact(cut), round);
+        if compact_to > before.index {
+            self.step_raft(CoreInput::Compact(compact_to), round);
         }
         let start = self.raft.log_start();
         if start != before {
             round.log_start(start.index, start.term);
             self.starts.push_back((round.shared.write, start.index));
         }
-        let asked = std::mem::take(&mut self.flush_first);
-        if !asked.is_empty() {
-            self.file_next.extend(asked);
+        let waiters = std::mem::take(&mut self.awaiting_flush);
+        if !waiters.is_empty() {
+            self.awaiting_snapshot_file.extend(waiters);
             let actions = self.sender.take();
             self.send_snapshots(actions, round);
         }
@@ -200,22 +202,22 @@ impl Group {
         {}
         while self.upcoming.pop_front_if(|(at, _)| *at <= index).is_some() {}
         self.compaction.installed(index);
-        self.state_moved(round);
-        self.core(CoreInput::Installed(meta), round);
+        self.on_state_progress(round);
+        self.step_raft(CoreInput::Installed(meta), round);
         let covered = self.requests.covered(round.shared, index);
-        self.answer(covered, round);
+        self.send_replies(covered, round);
         self.release_reads(round);
         if let Some((to, snapshot)) = self.receiver.end() {
             let offset = Some(snapshot.size);
             self.send(to, PeerBody::SnapshotWant { snapshot, offset }, None, round);
         }
-        self.gone |= self.removed.contains(&round.shared.id);
+        self.self_removed |= self.removed.contains(&round.shared.id);
     }
 
     fn failed(&mut self, task: TaskKind, why: &str, round: &mut Round<'_>) {
         match task {
             TaskKind::TakeSnapshot => {
-                let actions = self.sender.not_taken(round.now, pace(round));
+                let actions = self.sender.not_taken(round.now, send_config(round));
                 self.send_snapshots(actions, round);
                 let refused = Refused::Busy(format!("the snapshot could not be written: {why}"));
                 self.snapshot_written(&Reply::Refused(refused), round);
@@ -230,14 +232,14 @@ impl Group {
             | TaskKind::Flush
             | TaskKind::Install
             | TaskKind::RemoveSnapshot
-            | TaskKind::StandAside
-            | TaskKind::SetAside => {}
+            | TaskKind::MarkRemoved
+            | TaskKind::Quarantine => {}
         }
     }
 
     fn snapshot_written(&mut self, reply: &Reply, round: &mut Round<'_>) {
-        for ticket in std::mem::take(&mut self.file_next) {
-            round.shared.discharge(0);
+        for ticket in std::mem::take(&mut self.awaiting_snapshot_file) {
+            round.shared.release(0);
             round.reply(ticket, reply.clone());
         }
     }

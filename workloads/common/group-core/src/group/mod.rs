@@ -1,7 +1,7 @@
 //! One Raft group on this member: the Raft core, pending requests and reads, snapshots, and its records in the shared WAL.
 
+mod auto_transfer;
 mod clients;
-mod handover;
 mod lanes;
 mod peers;
 mod status;
@@ -9,28 +9,30 @@ mod status;
 use std::collections::{BTreeSet, VecDeque};
 
 use quorate_raft::{
-    Configuration, Contact, Effect as Core, Entry, Handover, Index, Input as CoreInput, MemberId,
-    Now, Payload, Position, Raft, Role, Ticket, Write, WriteId,
+    Configuration, Contact, Effect as Core, Entry, Index, Input as CoreInput, MemberId, Now,
+    Payload, Position, Raft, Role, Ticket, TransferOutcome, Write, WriteId,
 };
 
-use crate::ask::{Refused, Reply};
 use crate::compaction::Compaction;
 use crate::io::Effect;
 use crate::message::PeerBody;
+use crate::pending_requests::{
+    AddressedReply, ForwardDedup, Origin, PendingRequests, to_client_refusal,
+};
 use crate::reads::Reads;
 use crate::record::Record;
-use crate::requests::{Answer, Origin, Requests, Seen, plain};
+use crate::request::{Refused, Reply};
 use crate::round::Round;
 use crate::snapshot_receive::Receiver;
 use crate::snapshot_send::Sender;
 
-use handover::Handovers;
+use auto_transfer::AutoTransfer;
 
 /// The feature level of a group that was never raised.
 pub const FIRST_LEVEL: u32 = 1;
 
 /// The initial state of a group.
-pub(crate) struct Start {
+pub(crate) struct GroupInit {
     pub raft: Raft,
     /// The last applied configuration.
     pub configuration: Configuration,
@@ -46,8 +48,8 @@ pub(crate) struct Start {
 
 pub(crate) struct Group {
     raft: Raft,
-    requests: Requests,
-    seen: Seen,
+    requests: PendingRequests,
+    forward_dedup: ForwardDedup,
     reads: Reads,
     sender: Sender,
     receiver: Receiver,
@@ -57,31 +59,31 @@ pub(crate) struct Group {
     upcoming: VecDeque<(Index, Configuration)>,
     removed: BTreeSet<MemberId>,
     /// This member was removed from the group, which now ignores all input.
-    gone: bool,
+    self_removed: bool,
     /// Committed entries not yet passed to an apply task.
     queue: VecDeque<Entry>,
     /// A state lane task is running.
     state_busy: bool,
     /// Committed entries are queued or being applied.
-    state_waits: bool,
+    apply_pending: bool,
     /// The applied state should be flushed.
     flush_wanted: bool,
     /// Snapshot requests wait here for the flush, and then in the next field for the file.
-    flush_first: Vec<Ticket>,
-    file_next: Vec<Ticket>,
+    awaiting_flush: Vec<Ticket>,
+    awaiting_snapshot_file: Vec<Ticket>,
     /// Pending writes of the Raft core, each with the WAL write that contains it.
     writes: VecDeque<(WriteId, WriteId)>,
     /// Log starts that are written to the WAL but not yet durable.
     starts: VecDeque<(WriteId, Index)>,
     durable_start: Index,
-    handovers: Handovers,
+    auto_transfer: AutoTransfer,
     /// The feature level as applied on this member.
     level: u32,
 }
 
 impl Group {
-    pub(crate) fn new(start: Start, id: MemberId) -> Self {
-        let Start {
+    pub(crate) fn new(start: GroupInit, id: MemberId) -> Self {
+        let GroupInit {
             raft,
             configuration,
             removed,
@@ -91,10 +93,10 @@ impl Group {
         } = start;
         Self {
             compaction,
-            gone: removed.contains(&id),
-            seen: Seen::new(raft.term()),
+            self_removed: removed.contains(&id),
+            forward_dedup: ForwardDedup::new(raft.term()),
             raft,
-            requests: Requests::default(),
+            requests: PendingRequests::default(),
             reads: Reads::default(),
             sender: Sender::default(),
             receiver: Receiver::default(),
@@ -103,14 +105,14 @@ impl Group {
             removed,
             queue: VecDeque::new(),
             state_busy: false,
-            state_waits: false,
+            apply_pending: false,
             flush_wanted: false,
-            flush_first: Vec::new(),
-            file_next: Vec::new(),
+            awaiting_flush: Vec::new(),
+            awaiting_snapshot_file: Vec::new(),
             writes: VecDeque::new(),
             starts: VecDeque::new(),
             durable_start: log_start.index,
-            handovers: Handovers::default(),
+            auto_transfer: AutoTransfer::default(),
             level: level.max(FIRST_LEVEL),
         }
     }
@@ -124,8 +126,8 @@ impl Group {
     }
 
     /// Whether this identity was removed from the group.
-    pub(crate) fn is_gone(&self) -> bool {
-        self.gone
+    pub(crate) fn is_self_removed(&self) -> bool {
+        self.self_removed
     }
 
     pub(crate) fn removed(&self) -> &BTreeSet<MemberId> {
@@ -139,7 +141,7 @@ impl Group {
 
     /// When [`Group::tick`] is due.
     pub(crate) fn deadline(&self) -> Option<Now> {
-        if self.gone {
+        if self.self_removed {
             return None;
         }
         let others = [
@@ -156,30 +158,30 @@ impl Group {
 
     /// Runs the timers.
     pub(crate) fn tick(&mut self, round: &mut Round<'_>) {
-        if self.gone {
+        if self.self_removed {
             return;
         }
-        self.examine(round);
-        self.core(CoreInput::Tick, round);
-        self.yield_to_the_fit(round);
+        self.observe_health(round);
+        self.step_raft(CoreInput::Tick, round);
+        self.transfer_if_degraded(round);
         let late = self.requests.expire(round.shared, round.now);
-        self.answer(late, round);
+        self.send_replies(late, round);
         let late = self.reads.expire(round.now);
         self.refuse_reads(late, &self.no_leader(), round);
         let actions = self
             .sender
-            .tick(round.now, self.raft.log_start().index, pace(round));
+            .tick(round.now, self.raft.log_start().index, send_config(round));
         self.send_snapshots(actions, round);
     }
 
     /// The connection to a member broke.
     pub(crate) fn unreachable(&mut self, member: MemberId, round: &mut Round<'_>) {
-        if self.gone {
+        if self.self_removed {
             return;
         }
-        self.core(CoreInput::Unreachable(member), round);
+        self.step_raft(CoreInput::Unreachable(member), round);
         let lost = self.requests.unreachable(round.shared, member);
-        self.answer(lost, round);
+        self.send_replies(lost, round);
     }
 
     /// Handles the WAL becoming durable up to write `up_to`.
@@ -192,64 +194,64 @@ impl Group {
             self.durable_start = start;
         }
         if let Some(own) = durable
-            && !self.gone
+            && !self.self_removed
         {
-            self.core(CoreInput::Written(own), round);
+            self.step_raft(CoreInput::Written(own), round);
         }
     }
 
     /// Requests compaction up to `index` even if no threshold is reached, because the group pins a WAL segment.
-    pub(crate) fn let_go(&mut self, index: Index) {
+    pub(crate) fn request_compaction(&mut self, index: Index) {
         if index <= self.raft.applied() {
-            self.compaction.ask(index);
+            self.compaction.request(index);
         }
     }
 
     /// Ends a round.
     pub(crate) fn flush(&mut self, round: &mut Round<'_>) {
-        if self.gone {
+        if self.self_removed {
             return;
         }
         if let Some(ticket) = self.reads.begin(round.shared, round.now) {
-            self.core(CoreInput::Read { ticket }, round);
+            self.step_raft(CoreInput::Read { ticket }, round);
         }
         let mut effects = Vec::new();
         self.raft.flush(round.now, &mut effects);
-        self.carry_out(effects, round);
+        self.handle_effects(effects, round);
         if self.raft.role() != Role::Leader {
             self.sender.stop();
         }
-        self.pump(round);
+        self.schedule_state_task(round);
     }
 
     /// Takes the group out of service and fails all pending requests.
     pub(crate) fn retire(&mut self, why: &str, round: &mut Round<'_>) {
         let waiting = self.requests.abandon(round.shared);
-        self.answer(waiting, round);
+        self.send_replies(waiting, round);
         let readers = self.reads.abandon();
         let refused = Refused::OutOfService(why.into());
         self.refuse_reads(readers, &refused, round);
         let snapshots = [
-            std::mem::take(&mut self.flush_first),
-            std::mem::take(&mut self.file_next),
+            std::mem::take(&mut self.awaiting_flush),
+            std::mem::take(&mut self.awaiting_snapshot_file),
         ]
         .concat();
         self.refuse_reads(snapshots, &refused, round);
         self.queue.clear();
     }
 
-    fn core(&mut self, input: CoreInput, round: &mut Round<'_>) {
+    fn step_raft(&mut self, input: CoreInput, round: &mut Round<'_>) {
         let mut effects = Vec::new();
         self.raft.step(input, round.now, &mut effects);
-        self.carry_out(effects, round);
+        self.handle_effects(effects, round);
     }
 
-    fn carry_out(&mut self, effects: Vec<Core>, round: &mut Round<'_>) {
+    fn handle_effects(&mut self, effects: Vec<Core>, round: &mut Round<'_>) {
         for effect in effects {
             match effect {
                 Core::Write(write) => self.write(write, round),
                 Core::Send { to, message, after } => {
-                    let after = after.and_then(|own| self.common(own));
+                    let after = after.and_then(|own| self.wal_write_id(own));
                     self.send(to, PeerBody::Raft(message), after, round);
                 }
                 Core::Apply(entries) => self.committed(entries, round),
@@ -263,28 +265,30 @@ impl Group {
                     self.release_reads(round);
                 }
                 Core::Refused { ticket, reason } => match self.reads.refuse(ticket) {
-                    Some(readers) => self.refuse_reads(readers, &plain(reason), round),
+                    Some(readers) => self.refuse_reads(readers, &to_client_refusal(reason), round),
                     None => {
-                        self.handed_over(ticket, Handover::Failed, round);
+                        self.on_transfer_finished(ticket, TransferOutcome::Failed, round);
                         let answer = self.requests.refused(round.shared, ticket, reason);
-                        self.answer(answer, round);
+                        self.send_replies(answer, round);
                     }
                 },
-                Core::Transferred { ticket, handover } => {
-                    self.handed_over(ticket, handover, round);
-                    let answer = self.requests.transferred(round.shared, ticket, handover);
-                    self.answer(answer, round);
+                Core::Transferred { ticket, outcome } => {
+                    self.on_transfer_finished(ticket, outcome, round);
+                    let answer = self.requests.transferred(round.shared, ticket, outcome);
+                    self.send_replies(answer, round);
                 }
                 Core::NeedSnapshot { to, at_least } => {
-                    let actions = self.sender.need(to, at_least, round.now, pace(round));
+                    let actions = self
+                        .sender
+                        .need(to, at_least, round.now, send_config(round));
                     self.send_snapshots(actions, round);
                 }
-                Core::Forgot { index } => {
+                Core::LostAckedEntry { index } => {
                     let words = format!(
                         "group {}: the disk has lost entry {index}, which this member had acknowledged",
                         round.group
                     );
-                    round.shared.lost.get_or_insert(words);
+                    round.shared.data_loss.get_or_insert(words);
                 }
                 Core::Changed => round.out.push(Effect::Changed),
             }
@@ -313,7 +317,7 @@ impl Group {
     }
 
     /// The WAL write that contains the core's write `own`; `None` if it is already durable.
-    fn common(&self, own: WriteId) -> Option<WriteId> {
+    fn wal_write_id(&self, own: WriteId) -> Option<WriteId> {
         self.writes
             .iter()
             .find(|(write, _)| *write >= own)
@@ -324,9 +328,9 @@ impl Group {
         let lost = self
             .requests
             .committed(round.shared, &entries, self.raft.leader());
-        self.answer(lost, round);
-        if !std::mem::replace(&mut self.state_waits, true) {
-            round.shared.fitness.works();
+        self.send_replies(lost, round);
+        if !std::mem::replace(&mut self.apply_pending, true) {
+            round.shared.health.apply_started();
         }
         for entry in entries {
             if let Payload::Configuration(configuration) = &entry.payload {
@@ -338,7 +342,11 @@ impl Group {
     }
 
     fn send(&self, to: MemberId, body: PeerBody, after: Option<WriteId>, round: &mut Round<'_>) {
-        if let Some(contact) = self.contact(to).or_else(|| round.shared.heard(to)).cloned() {
+        if let Some(contact) = self
+            .contact(to)
+            .or_else(|| round.shared.sender_contact(to))
+            .cloned()
+        {
             round.send(to, contact, body, after);
         }
     }
@@ -349,7 +357,11 @@ impl Group {
         in_force.or_else(|| self.configuration.contacts.get(&id))
     }
 
-    fn answer(&self, answers: impl IntoIterator<Item = Answer>, round: &mut Round<'_>) {
+    fn send_replies(
+        &self,
+        answers: impl IntoIterator<Item = AddressedReply>,
+        round: &mut Round<'_>,
+    ) {
         for (origin, reply) in answers {
             match origin {
                 Origin::Client(ticket) => round.reply(ticket, reply),
@@ -362,7 +374,7 @@ impl Group {
 
     fn refuse_reads(&self, tickets: Vec<Ticket>, why: &Refused, round: &mut Round<'_>) {
         for ticket in tickets {
-            round.shared.discharge(0);
+            round.shared.release(0);
             round.reply(ticket, Reply::Refused(why.clone()));
         }
     }
@@ -374,9 +386,9 @@ impl Group {
     }
 }
 
-fn pace(round: &Round<'_>) -> crate::snapshot_send::Pace {
+fn send_config(round: &Round<'_>) -> crate::snapshot_send::SendConfig {
     let config = &round.shared.config;
-    crate::snapshot_send::Pace {
+    crate::snapshot_send::SendConfig {
         chunk: config.chunk_bytes,
         window: config.chunk_window,
         retry: config.election_timeout,

@@ -2,7 +2,7 @@
 
 use quorate_raft::{Input as CoreInput, MemberId};
 
-use super::{Group, pace};
+use super::{Group, send_config};
 use crate::message::PeerBody;
 use crate::round::Round;
 use crate::snapshot_receive::Action as Receive;
@@ -13,7 +13,7 @@ use crate::work::Task;
 impl Group {
     /// Handles a message from a peer.
     pub(crate) fn receive(&mut self, from: MemberId, body: PeerBody, round: &mut Round<'_>) {
-        if self.gone {
+        if self.self_removed {
             return;
         }
         if self.removed.contains(&from) {
@@ -23,19 +23,23 @@ impl Group {
             return;
         }
         match body {
-            PeerBody::Raft(message) => self.core(CoreInput::Receive { from, message }, round),
+            PeerBody::Raft(message) => self.step_raft(CoreInput::Receive { from, message }, round),
             PeerBody::Forward { term, id, command } => {
-                self.forwarded(from, term, id, command, round)
+                self.on_forward(from, term, id, command, round)
             }
             PeerBody::ForwardReply { id, reply } => {
-                let answer = self.requests.answered(round.shared, from, id, reply);
-                self.answer(answer, round);
+                let answer = self
+                    .requests
+                    .on_forward_reply(round.shared, from, id, reply);
+                self.send_replies(answer, round);
             }
-            PeerBody::SnapshotOffer { term, snapshot } => self.offered(from, term, snapshot, round),
+            PeerBody::SnapshotOffer { term, snapshot } => {
+                self.on_snapshot_offer(from, term, snapshot, round)
+            }
             PeerBody::SnapshotWant { snapshot, offset } => {
-                let actions = self
-                    .sender
-                    .wanted(from, &snapshot, offset, round.now, pace(round));
+                let actions =
+                    self.sender
+                        .wanted(from, &snapshot, offset, round.now, send_config(round));
                 self.send_snapshots(actions, round);
             }
             PeerBody::SnapshotChunk {
@@ -52,12 +56,12 @@ impl Group {
             }
             // Only a member of this cluster can send this, and only after a committed removal. The sender need not be in
             // the locally known configuration, because all members may have been replaced since.
-            PeerBody::YouWereRemoved => self.gone = true,
+            PeerBody::YouWereRemoved => self.self_removed = true,
         }
     }
 
     /// Handles a snapshot offer. Any snapshot is safe, as it holds only committed state, but stale terms are ignored.
-    fn offered(
+    fn on_snapshot_offer(
         &mut self,
         from: MemberId,
         term: u64,
@@ -161,7 +165,9 @@ impl Group {
                         round,
                     );
                 }
-                Send::Done { to, index } => self.core(CoreInput::SnapshotDone { to, index }, round),
+                Send::Done { to, index } => {
+                    self.step_raft(CoreInput::SnapshotDone { to, index }, round)
+                }
                 Send::Remove(snapshot) => round.task(Task::RemoveSnapshot(snapshot)),
             }
         }

@@ -45,7 +45,7 @@ impl Group {
 
     /// Whether it can serve: a voter that has caught up.
     pub(crate) fn ready(&self, config: &Config) -> bool {
-        !self.gone && self.raft.is_voter() && self.caught_up(config)
+        !self.self_removed && self.raft.is_voter() && self.caught_up(config)
     }
 
     /// What a restart of this member would interrupt.

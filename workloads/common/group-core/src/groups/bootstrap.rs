@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use quorate_raft::{Configuration, Entry, MemberId, Now, Payload, Restored, Ticket, Vote, WriteId};
 
 use super::Groups;
-use super::begun::Pending;
-use crate::ask::{Refused, Reply};
+use super::pending::Pending;
 use crate::io::Effect;
 use crate::record::Record;
+use crate::request::{Refused, Reply};
 use crate::types::GroupId;
 
 impl Groups {

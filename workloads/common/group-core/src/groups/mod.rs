@@ -1,8 +1,8 @@
 //! Multi-Raft: all groups of one process, sharing one WAL.
 
-mod aside;
-mod begun;
 mod bootstrap;
+mod pending;
+mod quarantine;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -10,20 +10,20 @@ use std::sync::Arc;
 
 use quorate_raft::{Body, Index, MemberId, Now, Raft, Restored, Ticket, WriteId};
 
-use crate::ask::{Refused, Reply, Request};
 use crate::compaction::Compaction;
 use crate::config::Config;
-use crate::group::{Group, Start};
+use crate::group::{Group, GroupInit};
 use crate::io::{Durable, Effect, Input};
 use crate::log_index::LogIndex;
 use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
 use crate::record::Record;
+use crate::request::{Refused, Reply, Request};
 use crate::round::{Round, Shared};
 use crate::types::GroupId;
 use crate::work::TaskResult;
 
-use begun::{Aside, Bootstraps};
+use pending::{Bootstraps, QuarantineState};
 
 /// Maximum number of groups on one member.
 const MAX_GROUPS: usize = 1 << 16;
@@ -39,17 +39,17 @@ pub struct Groups {
     /// The groups that received input in this round.
     touched: BTreeSet<GroupId>,
     /// WAL writes that are not yet durable.
-    writes: VecDeque<Written>,
+    writes: VecDeque<PendingWrite>,
     index: LogIndex,
     bootstraps: Bootstraps,
     /// Why this member's data cannot be trusted.
     damage: Option<String>,
-    aside: Aside,
+    quarantine: QuarantineState,
 }
 
 /// A WAL write that is not yet durable.
 #[derive(Debug)]
-struct Written {
+struct PendingWrite {
     id: WriteId,
     /// When the write was issued, on the health monitor's clock.
     at: Now,
@@ -61,7 +61,7 @@ impl Groups {
     pub(crate) fn new(
         config: Config,
         id: MemberId,
-        groups: BTreeMap<GroupId, Start>,
+        groups: BTreeMap<GroupId, GroupInit>,
         index: LogIndex,
     ) -> Self {
         let touched = groups.keys().copied().collect();
@@ -78,11 +78,11 @@ impl Groups {
             index,
             bootstraps: Bootstraps::default(),
             damage: None,
-            aside: Aside::default(),
+            quarantine: QuarantineState::default(),
         };
         // Arm the timers now: a single-member group never receives a message that would do it.
         for group in groups.touched.clone() {
-            groups.arm(group);
+            groups.arm_timer(group);
         }
         groups
     }
@@ -104,7 +104,7 @@ impl Groups {
         if self.out_of_service().is_some() {
             return self.refuse(input, out);
         }
-        self.shared.pass(now);
+        self.shared.advance_time(now);
         match input {
             Input::Tick => self.tick(now, out),
             Input::Peer {
@@ -112,13 +112,13 @@ impl Groups {
                 contact,
                 message,
             } => {
-                self.shared.hear(from, contact);
+                self.shared.record_contact(from, contact);
                 self.receive(from, message, now, out);
             }
             Input::Unreachable(member) => {
                 let groups: Vec<GroupId> = self.groups.keys().copied().collect();
                 for group in groups {
-                    self.with(group, now, out, |group, round| {
+                    self.with_group(group, now, out, |group, round| {
                         group.unreachable(member, round)
                     });
                 }
@@ -131,11 +131,11 @@ impl Groups {
                 request,
             } => self.request(ticket, group, request, now, out),
             Input::ReadOnly(read_only) => {
-                if self.shared.fitness.set_full(read_only) {
+                if self.shared.health.set_full(read_only) {
                     out.push(Effect::Changed);
                 }
             }
-            Input::Damaged(why) => self.give_up(why, now, out),
+            Input::Damaged(why) => self.mark_damaged(why, now, out),
         }
     }
 
@@ -144,22 +144,22 @@ impl Groups {
         if self.out_of_service().is_some() {
             return;
         }
-        self.shared.pass(now);
-        if self.shared.judge() {
+        self.shared.advance_time(now);
+        if self.shared.evaluate_health() {
             out.push(Effect::Changed);
         }
         for group in std::mem::take(&mut self.touched) {
-            self.with(group, now, out, |group, round| group.flush(round));
-            self.arm(group);
+            self.with_group(group, now, out, |group, round| group.flush(round));
+            self.arm_timer(group);
         }
         // The flush has covered everything that touched a group in this round.
         self.touched.clear();
-        if let Some(why) = self.shared.lost.take() {
-            return self.give_up(why, now, out);
+        if let Some(why) = self.shared.data_loss.take() {
+            return self.mark_damaged(why, now, out);
         }
         self.write(out);
         out.append(&mut self.shared.sends);
-        self.stand_aside(now, out);
+        self.retire_if_removed(now, out);
     }
 
     /// When [`Input::Tick`] is due at the latest; may lie in the past.
@@ -175,7 +175,7 @@ impl Groups {
             .map(|(_, group)| *group)
             .collect();
         for group in due {
-            self.with(group, now, out, |group, round| group.tick(round));
+            self.with_group(group, now, out, |group, round| group.tick(round));
         }
     }
 
@@ -183,15 +183,15 @@ impl Groups {
         let PeerMessage {
             group,
             body,
-            fitness,
+            health: fitness,
         } = message;
         if let Some(fitness) = fitness {
-            self.shared.fitness.hear(from, fitness);
+            self.shared.health.record_peer(from, fitness);
         }
         if !self.groups.contains_key(&group) && !self.join(group, &body, now) {
             return;
         }
-        self.with(group, now, out, |group, round| {
+        self.with_group(group, now, out, |group, round| {
             group.receive(from, body, round)
         });
     }
@@ -222,7 +222,7 @@ impl Groups {
         ) else {
             return false;
         };
-        let start = Start {
+        let start = GroupInit {
             log_start: raft.log_start(),
             compaction: Compaction::new(raft.applied()),
             raft,
@@ -246,42 +246,42 @@ impl Groups {
         if let Request::Bootstrap { incarnation } = request {
             return self.bootstrap(ticket, group, incarnation, out);
         }
-        if let Request::SetAside { incarnation } = request {
-            return self.set_aside(ticket, group, incarnation, out);
+        if let Request::Quarantine { incarnation } = request {
+            return self.quarantine(ticket, group, incarnation, out);
         }
         if !self.groups.contains_key(&group) {
             let reply = Reply::Refused(Refused::NoGroup(group));
             return out.push(Effect::Reply { ticket, reply });
         }
-        self.with(group, now, out, |group, round| {
+        self.with_group(group, now, out, |group, round| {
             group.request(ticket, request, round)
         });
     }
 
     fn done(&mut self, group: GroupId, result: TaskResult, now: Now, out: &mut Vec<Effect>) {
         let mut fatal = None;
-        self.with(group, now, out, |group, round| {
+        self.with_group(group, now, out, |group, round| {
             fatal = group.done(result, round).err()
         });
         if let Some(why) = fatal {
-            self.give_up(why, now, out);
+            self.mark_damaged(why, now, out);
         }
     }
 
-    fn give_up(&mut self, why: String, now: Now, out: &mut Vec<Effect>) {
-        let words = format!("{why}; this member must be restarted, or removed and replaced");
-        self.retire(&words, now, out);
+    fn mark_damaged(&mut self, why: String, now: Now, out: &mut Vec<Effect>) {
+        let reason = format!("{why}; this member must be restarted, or removed and replaced");
+        self.retire(&reason, now, out);
         self.damage = Some(why);
     }
 
     fn written(&mut self, durable: Durable, now: Now, out: &mut Vec<Effect>) {
-        let mut begun = false;
+        let mut new_segment = false;
         let mut up_to = 0;
         for (id, segment) in durable.writes {
             up_to = up_to.max(id);
             while let Some(written) = self.writes.pop_front_if(|written| written.id <= id) {
-                self.shared.fitness.wrote(written.at);
-                begun |= self.index.touch(segment);
+                self.shared.health.write_finished(written.at);
+                new_segment |= self.index.touch(segment);
                 for (group, index) in written.groups {
                     self.index.note(segment, group, index);
                     self.touched.insert(group);
@@ -290,14 +290,14 @@ impl Groups {
         }
         let groups: Vec<GroupId> = self.touched.iter().copied().collect();
         for group in groups {
-            self.with(group, now, out, |group, round| group.written(up_to, round));
+            self.with_group(group, now, out, |group, round| group.written(up_to, round));
         }
         self.bootstrapped(up_to, now, out);
-        self.drop_segments(begun, out);
+        self.drop_segments(new_segment, out);
     }
 
     /// Drops WAL segments that no group needs. If too many remain, compacts the groups that pin the oldest.
-    fn drop_segments(&mut self, begun: bool, out: &mut Vec<Effect>) {
+    fn drop_segments(&mut self, new_segment: bool, out: &mut Vec<Effect>) {
         let groups = &self.groups;
         let start = |group: GroupId| groups.get(&group).map_or(0, Group::durable_start);
         if let Some(below) = self.index.first_needed(start)
@@ -305,10 +305,10 @@ impl Groups {
         {
             out.push(Effect::DropSegments { below });
         }
-        if begun && self.index.len() > self.shared.config.max_segments {
+        if new_segment && self.index.len() > self.shared.config.max_segments {
             for (group, index) in self.index.holders(start) {
                 if let Some(holder) = self.groups.get_mut(&group) {
-                    holder.let_go(index);
+                    holder.request_compaction(index);
                     self.touched.insert(group);
                 }
             }
@@ -332,15 +332,15 @@ impl Groups {
         }
         let id = self.shared.write;
         self.shared.write += 1;
-        let at = self.shared.fitness.writes();
-        self.writes.push_back(Written { id, at, groups });
+        let at = self.shared.health.write_started();
+        self.writes.push_back(PendingWrite { id, at, groups });
         out.push(Effect::Log { id, records });
     }
 
     fn retire(&mut self, why: &str, now: Now, out: &mut Vec<Effect>) {
         let groups: Vec<GroupId> = self.groups.keys().copied().collect();
         for group in groups {
-            self.with(group, now, out, |group, round| group.retire(why, round));
+            self.with_group(group, now, out, |group, round| group.retire(why, round));
         }
         self.bootstraps.retire(why, out);
         // Replies to forwarded commands are still sent. Messages that wait for a write are dropped.
@@ -355,7 +355,7 @@ impl Groups {
         out.push(Effect::Changed);
     }
 
-    fn with(
+    fn with_group(
         &mut self,
         id: GroupId,
         now: Now,
@@ -376,7 +376,7 @@ impl Groups {
         }
     }
 
-    fn arm(&mut self, id: GroupId) {
+    fn arm_timer(&mut self, id: GroupId) {
         let deadline = self.groups.get(&id).and_then(Group::deadline);
         if let Some(armed) = self.armed.remove(&id) {
             self.timers.remove(&(armed, id));

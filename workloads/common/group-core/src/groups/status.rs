@@ -4,8 +4,8 @@ use quorate_raft::{Contact, MemberId, Raft, Ticket};
 use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
 
 use super::Groups;
-use crate::fitness::Ailment;
 use crate::group::Group;
+use crate::health::Degradation;
 use crate::types::GroupId;
 
 impl Groups {
@@ -17,7 +17,7 @@ impl Groups {
     /// The member's lifecycle state.
     pub fn state(&self) -> MemberState {
         match &self.damage {
-            _ if self.aside.is_standing() => MemberState::Removed,
+            _ if self.quarantine.is_marked() => MemberState::Removed,
             Some(_) => MemberState::Damaged,
             None if self.groups.is_empty() => MemberState::Empty,
             None => MemberState::Running,
@@ -42,7 +42,7 @@ impl Groups {
             && self
                 .groups
                 .values()
-                .all(|group| group.ready(&self.shared.config) || group.is_gone())
+                .all(|group| group.ready(&self.shared.config) || group.is_self_removed())
     }
 
     /// The ids of this member's groups.
@@ -62,7 +62,10 @@ impl Groups {
         if self.state() != MemberState::Running {
             return Vec::new();
         }
-        let groups = self.groups.iter().filter(|(_, group)| !group.is_gone());
+        let groups = self
+            .groups
+            .iter()
+            .filter(|(_, group)| !group.is_self_removed());
         groups
             .flat_map(|(id, group)| group.blockers(*id, &self.shared.config))
             .collect()
@@ -73,7 +76,7 @@ impl Groups {
         self.groups
             .values()
             .find_map(|group| group.contact(id))
-            .or_else(|| self.shared.heard(id))
+            .or_else(|| self.shared.sender_contact(id))
     }
 
     /// Whether an identity is known to be removed from all the groups here that ever had it.
@@ -87,14 +90,15 @@ impl Groups {
     }
 
     /// This member's degradation, if it is running.
-    pub fn ailment(&self) -> Option<Ailment> {
-        let ailment = self.shared.fitness.ailment();
-        ailment.filter(|_| self.state() == MemberState::Running)
+    pub fn degradation(&self) -> Option<Degradation> {
+        let degradation = self.shared.health.degradation();
+        degradation.filter(|_| self.state() == MemberState::Running)
     }
 
     /// Whether the disk is stalled while a group advances without it. Such a member cannot serve.
     pub fn is_left_behind(&self) -> bool {
-        self.ailment() == Some(Ailment::Still) && self.groups.values().any(Group::is_left_behind)
+        self.degradation() == Some(Degradation::Stalled)
+            && self.groups.values().any(Group::is_left_behind)
     }
 
     /// The number of pending requests and the bytes of their commands.

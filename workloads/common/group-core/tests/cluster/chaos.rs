@@ -12,7 +12,7 @@ use crate::harness::*;
 const SEEDS: u64 = 40;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum OpResult {
     Waiting,
     /// Applied, and acknowledged at this time.
     Applied(Duration),
@@ -27,20 +27,20 @@ struct Op {
     ticket: u64,
     member: String,
     session: Option<(u64, u64)>,
-    fate: Fate,
+    result: OpResult,
 }
 
 /// A pending read and the time at which it was sent.
-struct Reading {
+struct PendingRead {
     ticket: u64,
     member: String,
-    asked: Duration,
+    sent: Duration,
 }
 
 struct Chaos {
     net: Net,
     ops: Vec<Op>,
-    reads: Vec<Reading>,
+    reads: Vec<PendingRead>,
     /// The client session. The next fields are its latest sequence number and that write's index in `ops`.
     session: u64,
     sequence: u64,
@@ -49,15 +49,15 @@ struct Chaos {
 }
 
 #[test]
-fn answers_hold_whatever_fails() {
+fn replies_are_correct_under_random_faults() {
     let (mut applied, mut never, mut unknown, mut served, mut installed) = (0, 0, 0, 0, 0);
     for seed in 0..SEEDS {
         let chaos = run(seed);
         for op in &chaos.ops {
-            match op.fate {
-                Fate::Applied(_) => applied += 1,
-                Fate::Never => never += 1,
-                Fate::Unknown | Fate::Waiting => unknown += 1,
+            match op.result {
+                OpResult::Applied(_) => applied += 1,
+                OpResult::Never => never += 1,
+                OpResult::Unknown | OpResult::Waiting => unknown += 1,
             }
         }
         served += chaos.served;
@@ -92,7 +92,7 @@ fn planted_bugs_are_found() {
 
 fn run(seed: u64) -> Chaos {
     let mut chaos = Chaos::new(seed);
-    chaos.storm();
+    chaos.run_faults();
     chaos.settle();
     chaos
 }
@@ -136,7 +136,7 @@ impl Chaos {
         }
     }
 
-    fn storm(&mut self) {
+    fn run_faults(&mut self) {
         for _ in 0..1500 {
             self.net.advance();
             self.collect();
@@ -173,15 +173,15 @@ impl Chaos {
         assert_eq!(self.net.call(&leader, Request::Read), Reply::Ready);
         for (at, op) in self.ops.iter().enumerate() {
             let count = self.net.value(&leader, &key(at));
-            let right = match op.fate {
-                Fate::Applied(_) => count == 1,
-                Fate::Never => count == 0,
-                Fate::Unknown | Fate::Waiting => count <= 1,
+            let right = match op.result {
+                OpResult::Applied(_) => count == 1,
+                OpResult::Never => count == 0,
+                OpResult::Unknown | OpResult::Waiting => count <= 1,
             };
             assert!(
                 right,
                 "operation {at} was applied {count} times, but answered {:?}",
-                op.fate
+                op.result
             );
         }
     }
@@ -218,12 +218,12 @@ impl Chaos {
         let command = Bytes::from(format!("add {} 1", key(self.ops.len())));
         let ticket = self
             .net
-            .ask(&member, Request::Write(Write { session, command }));
+            .send_request(&member, Request::Write(Write { session, command }));
         self.ops.push(Op {
             ticket,
             member,
             session,
-            fate: Fate::Waiting,
+            result: OpResult::Waiting,
         });
     }
 
@@ -232,7 +232,7 @@ impl Chaos {
         let (Some(at), Some(member)) = (self.current, self.running()) else {
             return;
         };
-        if self.ops[at].fate == Fate::Waiting {
+        if self.ops[at].result == OpResult::Waiting {
             return;
         }
         let command = Bytes::from(format!("add {} 1", key(at)));
@@ -240,19 +240,19 @@ impl Chaos {
             session: self.ops[at].session,
             command,
         };
-        let ticket = self.net.ask(&member, Request::Write(write));
+        let ticket = self.net.send_request(&member, Request::Write(write));
         let op = &mut self.ops[at];
-        (op.ticket, op.member, op.fate) = (ticket, member, Fate::Waiting);
+        (op.ticket, op.member, op.result) = (ticket, member, OpResult::Waiting);
     }
 
     fn read(&mut self, request: Request) {
         let Some(member) = self.running() else { return };
         let asked = self.net.now;
-        let ticket = self.net.ask(&member, request);
-        self.reads.push(Reading {
+        let ticket = self.net.send_request(&member, request);
+        self.reads.push(PendingRead {
             ticket,
             member,
-            asked,
+            sent: asked,
         });
     }
 
@@ -262,31 +262,33 @@ impl Chaos {
             .ops
             .iter_mut()
             .enumerate()
-            .filter(|(_, op)| op.fate == Fate::Waiting)
+            .filter(|(_, op)| op.result == OpResult::Waiting)
         {
             let Some(reply) = self.net.replies.get(&op.ticket) else {
                 continue;
             };
-            op.fate = match reply {
+            op.result = match reply {
                 Reply::Outcome {
-                    outcome: Outcome::Answer(answer),
+                    outcome: Outcome::Response(answer),
                     ..
                 } => {
                     assert_eq!(answer.as_ref(), b"1", "operation {at}");
-                    Fate::Applied(now)
+                    OpResult::Applied(now)
                 }
-                Reply::Refused(_) if op.session.is_none() => Fate::Never,
-                Reply::Refused(_) | Reply::Unknown => Fate::Unknown,
+                Reply::Refused(_) if op.session.is_none() => OpResult::Never,
+                Reply::Refused(_) | Reply::Unknown => OpResult::Unknown,
                 other => panic!("operation {at}: {other:?}"),
             };
-            if self.current == Some(at) && matches!(op.fate, Fate::Applied(_)) {
+            if self.current == Some(at) && matches!(op.result, OpResult::Applied(_)) {
                 self.current = None;
             }
         }
         for reading in std::mem::take(&mut self.reads) {
             match self.net.replies.get(&reading.ticket) {
-                Some(Reply::Ready) => self.sees(&reading.member, reading.asked),
-                Some(Reply::Stale { sent: Some(sent) }) => self.sees(&reading.member, *sent),
+                Some(Reply::Ready) => self.assert_visible(&reading.member, reading.sent),
+                Some(Reply::Stale { sent: Some(sent) }) => {
+                    self.assert_visible(&reading.member, *sent)
+                }
                 Some(_) => {}
                 None => self.reads.push(reading),
             }
@@ -294,12 +296,12 @@ impl Chaos {
     }
 
     /// Asserts that every write acknowledged before `time` is visible on the member.
-    fn sees(&mut self, member: &str, time: Duration) {
+    fn assert_visible(&mut self, member: &str, time: Duration) {
         let Some(view) = read_state(&self.net.members[member].store, GROUP).unwrap() else {
             return;
         };
         for (at, op) in self.ops.iter().enumerate() {
-            if matches!(op.fate, Fate::Applied(answered) if answered < time) {
+            if matches!(op.result, OpResult::Applied(answered) if answered < time) {
                 let place = [&machine_prefix(GROUP)[..], key(at).as_bytes()].concat();
                 assert!(
                     view.get(&place).unwrap().is_some(),
@@ -321,9 +323,9 @@ impl Chaos {
         for op in self
             .ops
             .iter_mut()
-            .filter(|op| op.member == name && op.fate == Fate::Waiting)
+            .filter(|op| op.member == name && op.result == OpResult::Waiting)
         {
-            op.fate = Fate::Unknown;
+            op.result = OpResult::Unknown;
         }
         self.reads.retain(|reading| reading.member != name);
     }
@@ -388,7 +390,8 @@ impl Chaos {
         } else {
             return;
         };
-        self.net.ask(&leader, Request::Change { expected, change });
+        self.net
+            .send_request(&leader, Request::Change { expected, change });
     }
 }
 

@@ -10,7 +10,7 @@ use quorate_raft::{Change, Contact, Index, MemberId, Role, WriteId};
 use quorate_store::{Disk, MapStore, MemFs, StateError, StateStore};
 use quorate_wire::MemberState;
 
-use crate::shown::Shown;
+use crate::observed_status::ObservedStatus;
 
 pub const GROUP: GroupId = 1;
 pub const CLUSTER: &str = "cluster";
@@ -54,15 +54,15 @@ pub struct Member {
     pub running: Option<Running>,
     pub identity: Identity,
     /// How far its clock is ahead of the others'.
-    pub ahead: Duration,
-    lives: u64,
+    pub clock_offset: Duration,
+    starts: u64,
 }
 
 pub struct Running {
     pub groups: Groups,
     feature_level: u32,
     /// The status as of the last [`Effect::Changed`].
-    shown: Shown,
+    status: ObservedStatus,
     pub log: Option<LogWriter>,
     appended: WriteId,
     durable: WriteId,
@@ -73,12 +73,12 @@ pub struct Running {
     pub done: Vec<TaskKind>,
     pub dropped: Vec<u64>,
     /// Groups whose leadership was transferred because this member was degraded.
-    pub handovers: Vec<GroupId>,
+    pub transfers: Vec<GroupId>,
 }
 
 /// A disk fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Sick {
+pub enum DiskFault {
     /// No I/O completes.
     Frozen,
     /// Only state I/O stalls.
@@ -89,7 +89,7 @@ pub enum Sick {
 
 pub struct Net {
     pub members: BTreeMap<String, Member>,
-    pub sick: BTreeMap<String, Sick>,
+    pub disk_faults: BTreeMap<String, DiskFault>,
     pub now: Duration,
     queue: VecDeque<(MemberId, MemberId, Bytes)>,
     pub replies: BTreeMap<u64, Reply>,
@@ -107,7 +107,7 @@ impl Net {
     pub fn new(seed: u64, configure: fn(&mut Config)) -> Self {
         Self {
             members: BTreeMap::new(),
-            sick: BTreeMap::new(),
+            disk_faults: BTreeMap::new(),
             now: Duration::ZERO,
             queue: VecDeque::new(),
             replies: BTreeMap::new(),
@@ -138,8 +138,8 @@ impl Net {
             id: MemberId(0),
             cluster: CLUSTER.into(),
             fresh: true,
-            begun: false,
-            set_aside: None,
+            log_created: false,
+            quarantined: None,
             damage: None,
         };
         let member = Member {
@@ -148,31 +148,31 @@ impl Net {
             store,
             running: None,
             identity,
-            ahead: Duration::ZERO,
-            lives: 0,
+            clock_offset: Duration::ZERO,
+            starts: 0,
         };
         self.members.insert(name.into(), member);
         self.start(name)
     }
 
     pub fn start(&mut self, name: &str) -> MemberId {
-        let drawn = MemberId(self.rng.u64(1..));
+        let new_id = MemberId(self.rng.u64(1..));
         let (now, configure) = (self.clock(name), self.configure);
         let member = self.members.get_mut(name).unwrap();
-        member.lives += 1;
+        member.starts += 1;
         let disk: Disk = Arc::new(member.disk.clone());
-        member.identity = open_identity(&disk, CLUSTER, name, drawn, &[]).unwrap();
+        member.identity = open_identity(&disk, CLUSTER, name, new_id, &[]).unwrap();
         if member.identity.fresh {
             member.store = MapStore::default();
         }
-        let mut config = Config::new(member.contact(), member.lives ^ drawn.0);
+        let mut config = Config::new(member.contact(), member.starts ^ new_id.0);
         config.segment_bytes = 16 << 10;
         configure(&mut config);
         let feature_level = config.feature_level;
         let Recovered { groups, log, .. } =
             recover(config, &member.identity, &disk, &member.store, now).unwrap();
         member.running = Some(Running {
-            shown: Shown::of(&groups),
+            status: ObservedStatus::of(&groups),
             groups,
             feature_level,
             log,
@@ -183,14 +183,14 @@ impl Net {
             logs: 0,
             done: Vec::new(),
             dropped: Vec::new(),
-            handovers: Vec::new(),
+            transfers: Vec::new(),
         });
         self.id(name)
     }
 
     /// A member's local time.
     fn clock(&self, name: &str) -> Duration {
-        self.now + self.members[name].ahead
+        self.now + self.members[name].clock_offset
     }
 
     /// Power loss.
@@ -247,7 +247,7 @@ impl Net {
     }
 
     /// Sends a request without waiting for the reply.
-    pub fn ask(&mut self, name: &str, request: Request) -> u64 {
+    pub fn send_request(&mut self, name: &str, request: Request) -> u64 {
         self.next += 1;
         let ticket = self.next;
         self.step(
@@ -263,7 +263,7 @@ impl Net {
 
     /// Sends a request and waits for the reply.
     pub fn call(&mut self, name: &str, request: Request) -> Reply {
-        let ticket = self.ask(name, request);
+        let ticket = self.send_request(name, request);
         self.until("an answer", |net| net.replies.contains_key(&ticket));
         self.replies[&ticket].clone()
     }
@@ -274,10 +274,10 @@ impl Net {
     }
 
     /// Sends a write that must be applied, and returns the state machine's response.
-    pub fn answer(&mut self, name: &str, session: Option<(u64, u64)>, command: &str) -> String {
+    pub fn write_ok(&mut self, name: &str, session: Option<(u64, u64)>, command: &str) -> String {
         match self.write(name, session, command) {
             Reply::Outcome {
-                outcome: Outcome::Answer(answer),
+                outcome: Outcome::Response(answer),
                 ..
             } => String::from_utf8_lossy(&answer).into_owned(),
             other => panic!("{command} on {name}: {other:?}"),
@@ -402,14 +402,14 @@ impl Net {
             if self.members[&name].running.is_none() {
                 continue;
             }
-            let sick = self.sick.get(&name).copied();
+            let fault = self.disk_faults.get(&name).copied();
             let half_a_second = self.now.subsec_millis().is_multiple_of(500);
-            if sick.is_none_or(|sick| {
-                sick == Sick::FrozenState || (sick == Sick::Slow && half_a_second)
+            if fault.is_none_or(|fault| {
+                fault == DiskFault::FrozenState || (fault == DiskFault::Slow && half_a_second)
             }) {
                 self.sync(&name);
             }
-            if sick.is_none_or(|sick| sick == Sick::Slow) {
+            if fault.is_none_or(|fault| fault == DiskFault::Slow) {
                 for _ in 0..8 {
                     self.run_task(&name);
                 }
@@ -448,10 +448,14 @@ impl Net {
         let now = self.clock(name);
         let mut effects = Vec::new();
         self.running(name).groups.step(input, now, &mut effects);
-        self.carry_out(name, effects);
+        self.handle_effects(name, effects);
         self.flush(name);
         let running = self.running(name);
-        assert_eq!(running.shown, Shown::of(&running.groups), "the status changed without Effect::Changed");
+        assert_eq!(
+            running.status,
+            ObservedStatus::of(&running.groups),
+            "the status changed without Effect::Changed"
+        );
     }
 
     fn flush(&mut self, name: &str) {
@@ -462,10 +466,10 @@ impl Net {
             .filter(|effect| matches!(effect, Effect::Log { .. }))
             .count();
         assert!(logs <= 1, "one write per round");
-        self.carry_out(name, effects);
+        self.handle_effects(name, effects);
     }
 
-    fn carry_out(&mut self, name: &str, effects: Vec<Effect>) {
+    fn handle_effects(&mut self, name: &str, effects: Vec<Effect>) {
         for effect in effects {
             let from = self.id(name);
             let running = self.running(name);
@@ -498,8 +502,8 @@ impl Net {
                     running.dropped.push(below);
                     running.log.as_mut().unwrap().drop_below(below).unwrap();
                 }
-                Effect::HandsOver { group, .. } => running.handovers.push(group),
-                Effect::Changed => running.shown = Shown::of(&running.groups),
+                Effect::TransferStarted { group, .. } => running.transfers.push(group),
+                Effect::Changed => running.status = ObservedStatus::of(&running.groups),
             }
         }
     }

@@ -81,7 +81,7 @@ fn a_crash_at_any_point_leaves_the_old_state_or_the_new() {
         }
     ));
     for at in 0..40 {
-        net.answer("a", None, &format!("fill key{at} 20000"));
+        net.write_ok("a", None, &format!("fill key{at} 20000"));
     }
     let (mut old, mut new) = (0, 0);
     for seed in 0..10 {
@@ -107,7 +107,7 @@ fn config() -> Config {
 
 /// An I/O error must not count as damage, because the operator wipes a damaged member's disk.
 #[test]
-fn a_disk_that_refuses_is_no_damage() {
+fn io_error_is_not_damage() {
     let disk: Disk = Arc::new(MemFs::default());
     let full = Shared(Mutex::new(Failing {
         store: MapStore::default(),
@@ -140,9 +140,9 @@ fn crash_at(net: &mut Net, point: u32) -> Crash {
         store: store.clone(),
         left: point,
     }));
-    let seam: Disk = Arc::new(disk.clone());
+    let fs: Disk = Arc::new(disk.clone());
     let context = Context {
-        disk: &seam,
+        disk: &fs,
         store: &failing,
         machine: &Adder,
         feature_level: FIRST_LEVEL,
@@ -160,8 +160,8 @@ fn crash_at(net: &mut Net, point: u32) -> Crash {
     }
     disk.crash(&mut net.rng);
     store.crash(&mut net.rng);
-    let identity = open_identity(&seam, CLUSTER, "a", MemberId(1), &[]).unwrap();
-    let recovered = recover(config(), &identity, &seam, &store, Duration::ZERO).unwrap();
+    let identity = open_identity(&fs, CLUSTER, "a", MemberId(1), &[]).unwrap();
+    let recovered = recover(config(), &identity, &fs, &store, Duration::ZERO).unwrap();
     assert_eq!(
         recovered.groups.state(),
         MemberState::Running,
@@ -185,9 +185,9 @@ fn crash_at(net: &mut Net, point: u32) -> Crash {
 /// A member with one applied entry and a complete part file of `a`'s snapshot.
 fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
     let (disk, store) = (MemFs::default(), MapStore::default());
-    let seam: Disk = Arc::new(disk.clone());
-    let identity = open_identity(&seam, CLUSTER, "a", MemberId(1), &[]).unwrap();
-    let recovered = recover(config(), &identity, &seam, &store, Duration::ZERO).unwrap();
+    let fs: Disk = Arc::new(disk.clone());
+    let identity = open_identity(&fs, CLUSTER, "a", MemberId(1), &[]).unwrap();
+    let recovered = recover(config(), &identity, &fs, &store, Duration::ZERO).unwrap();
     let mut log = recovered.log.unwrap();
     let configuration = net.groups("a").raft(GROUP).unwrap().configuration().clone();
     let first = Entry {
@@ -205,7 +205,7 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
     .unwrap();
     log.sync().unwrap();
     let context = Context {
-        disk: &seam,
+        disk: &fs,
         store: &store,
         machine: &Adder,
         feature_level: FIRST_LEVEL,
@@ -261,17 +261,17 @@ fn fresh_receiver(net: &Net) -> (MemFs, MapStore, SnapshotFile) {
 
 /// The remaining state is preserved for manual recovery.
 #[test]
-fn an_installation_that_cannot_be_finished_leaves_the_state_as_it_finds_it() {
+fn unfinishable_install_leaves_the_state_untouched() {
     let mut net = Net::group_of(1, |_| {});
-    net.answer("a", None, "add x 5");
+    net.write_ok("a", None, "add x 5");
     let (disk, store, file) = fresh_receiver(&net);
-    let seam: Disk = Arc::new(disk.clone());
+    let fs: Disk = Arc::new(disk.clone());
     let failing = Shared(Mutex::new(Failing {
         store: store.clone(),
         left: 1,
     }));
     let context = Context {
-        disk: &seam,
+        disk: &fs,
         store: &failing,
         machine: &Adder,
         feature_level: FIRST_LEVEL,
@@ -286,21 +286,21 @@ fn an_installation_that_cannot_be_finished_leaves_the_state_as_it_finds_it() {
     };
     assert!(disk.flip(&folder.join(part), size - 1, 0));
     let before = dump(&store);
-    let identity = open_identity(&seam, CLUSTER, "a", MemberId(1), &[]).unwrap();
-    let recovered = recover(config(), &identity, &seam, &store, Duration::ZERO).unwrap();
+    let identity = open_identity(&fs, CLUSTER, "a", MemberId(1), &[]).unwrap();
+    let recovered = recover(config(), &identity, &fs, &store, Duration::ZERO).unwrap();
     assert_eq!(recovered.groups.state(), MemberState::Damaged);
     assert_eq!(dump(&store), before);
 }
 
 #[test]
-fn a_damaged_part_is_thrown_away_and_the_old_state_stands() {
+fn corrupt_part_file_is_discarded_and_the_old_state_kept() {
     let mut net = Net::group_of(1, |_| {});
-    net.answer("a", None, "add x 5");
+    net.write_ok("a", None, "add x 5");
     let (disk, store, file) = fresh_receiver(&net);
     let before = dump(&store);
-    let seam: Disk = Arc::new(disk);
+    let fs: Disk = Arc::new(disk);
     let context = Context {
-        disk: &seam,
+        disk: &fs,
         store: &store,
         machine: &Adder,
         feature_level: FIRST_LEVEL,

@@ -23,7 +23,7 @@ fn new_write(level: u32) -> Request {
         session: None,
         command,
     };
-    Request::NewWrite { level, write }
+    Request::VersionedWrite { level, write }
 }
 
 /// Restarts the member with another build.
@@ -41,7 +41,7 @@ fn is_refused(reply: &Reply) -> bool {
 }
 
 #[test]
-fn a_leader_of_a_new_build_takes_nothing_that_others_cannot_apply() {
+fn newer_leader_refuses_commands_above_the_group_level() {
     let mut net = Net::group_of(3, old);
     for name in ["a", "b"] {
         install(&mut net, name, new);
@@ -63,11 +63,11 @@ fn a_leader_of_a_new_build_takes_nothing_that_others_cannot_apply() {
     };
     assert_eq!(net.call("a", new_write(2)), Reply::Refused(refused));
     assert!(is_refused(&net.call("b", new_write(2))));
-    assert_eq!(net.answer("a", None, "add x 1"), "1");
+    assert_eq!(net.write_ok("a", None, "add x 1"), "1");
 
     // A member can be downgraded and upgraded again until the level is raised.
     install(&mut net, "b", old);
-    assert_eq!(net.answer("b", None, "add x 1"), "2");
+    assert_eq!(net.write_ok("b", None, "add x 1"), "2");
     for name in ["b", "c"] {
         install(&mut net, name, new);
     }
@@ -77,10 +77,10 @@ fn a_leader_of_a_new_build_takes_nothing_that_others_cannot_apply() {
         level: 2,
     };
     assert_eq!(
-        net.call(&leader, Request::Raise { level: 3 }),
+        net.call(&leader, Request::RaiseLevel { level: 3 }),
         Reply::Refused(beyond)
     );
-    let raised = net.call(&leader, Request::Raise { level: 2 });
+    let raised = net.call(&leader, Request::RaiseLevel { level: 2 });
     assert!(matches!(raised, Reply::Outcome { .. }), "{raised:?}");
     assert!(matches!(
         net.call(&leader, new_write(2)),

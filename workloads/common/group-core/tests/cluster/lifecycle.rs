@@ -21,12 +21,12 @@ fn a_group_of_one_serves_and_survives_crashes() {
         Reply::Refused(Refused::NoGroup(GROUP))
     );
     net.bootstrap("a");
-    assert_eq!(net.answer("a", None, "add x 5"), "5");
+    assert_eq!(net.write_ok("a", None, "add x 5"), "5");
     assert_eq!(net.read("a", "x"), 5);
     for round in 1..10 {
         net.restart("a");
         net.wait_leader();
-        assert_eq!(net.answer("a", None, "add x 1"), (5 + round).to_string());
+        assert_eq!(net.write_ok("a", None, "add x 1"), (5 + round).to_string());
     }
     let status = net.groups("a").status(GROUP).unwrap();
     assert!(status.caught_up && net.groups("a").ready());
@@ -43,8 +43,8 @@ fn bootstrap_is_for_an_empty_disk_of_the_right_identity_and_idempotent() {
     assert!(
         matches!(net.call("a", other), Reply::Refused(Refused::Bootstrap(why)) if why.contains("identity"))
     );
-    let first = net.ask("a", Request::Bootstrap { incarnation: id });
-    let second = net.ask("a", Request::Bootstrap { incarnation: id });
+    let first = net.send_request("a", Request::Bootstrap { incarnation: id });
+    let second = net.send_request("a", Request::Bootstrap { incarnation: id });
     net.wait_leader();
     assert_eq!(
         (&net.replies[&first], &net.replies[&second]),
@@ -72,14 +72,14 @@ fn a_crash_during_bootstrap_leaves_the_group_or_nothing() {
     for seed in 0..20 {
         let mut net = Net::new(seed, |_| {});
         let id = net.add("a");
-        net.ask("a", Request::Bootstrap { incarnation: id });
+        net.send_request("a", Request::Bootstrap { incarnation: id });
         net.restart("a");
         assert!(matches!(
             net.state("a"),
             MemberState::Empty | MemberState::Running
         ));
         net.bootstrap("a");
-        assert_eq!(net.answer("a", None, "add x 5"), "5");
+        assert_eq!(net.write_ok("a", None, "add x 5"), "5");
     }
 }
 
@@ -139,7 +139,7 @@ fn two_hundred_groups_share_one_write_per_round() {
 fn a_flipped_bit_in_the_log_or_the_state_damages_the_member() {
     let mut net = Net::group_of(1, |_| {});
     for _ in 0..200 {
-        net.answer("a", None, "add x 5");
+        net.write_ok("a", None, "add x 5");
     }
     let segment = net.members["a"].disk.list(Path::new("log")).unwrap()[0].clone();
     net.crash("a");
@@ -175,18 +175,18 @@ fn a_flipped_bit_in_the_log_or_the_state_damages_the_member() {
 }
 
 #[test]
-fn damaged_data_makes_way_when_it_is_asked_to() {
+fn damaged_data_is_quarantined_on_request() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();
     let b = ["b", "c"].into_iter().find(|name| **name != *leader);
     let b = b.unwrap();
     for _ in 0..50 {
-        net.answer(&leader, None, "add x 5");
+        net.write_ok(&leader, None, "add x 5");
     }
     let old = net.id(b);
-    let ask = |id| Request::SetAside { incarnation: id };
+    let ask = |id| Request::Quarantine { incarnation: id };
     let refused = |reply: Reply| match reply {
-        Reply::Refused(Refused::SetAside(why)) => why,
+        Reply::Refused(Refused::Quarantine(why)) => why,
         reply => panic!("{reply:?}"),
     };
     assert!(refused(net.call(b, ask(old))).contains("not damaged"));
@@ -195,15 +195,18 @@ fn damaged_data_makes_way_when_it_is_asked_to() {
     let segment = net.members[b].disk.list(log).unwrap()[0].clone();
     assert!(net.members[b].disk.flip(&log.join(&segment), 200, 3));
     net.start(b);
-    assert!(net.state(b) == MemberState::Damaged && net.groups(b).can_set_aside());
+    assert!(net.state(b) == MemberState::Damaged && net.groups(b).can_quarantine());
     assert!(refused(net.call(b, ask(MemberId(7)))).contains("another disk"));
 
     let disk = net.members[b].disk.clone();
     disk.set_available(10);
     assert!(refused(net.call(b, ask(old))).contains("10 bytes are free"));
-    assert!(net.state(b) == MemberState::Damaged && !net.groups(b).can_set_aside());
+    assert!(net.state(b) == MemberState::Damaged && !net.groups(b).can_quarantine());
     let reason = net.groups(b).reason().unwrap();
-    assert!(reason.contains("cannot be quarantined (10 bytes"), "{reason}");
+    assert!(
+        reason.contains("cannot be quarantined (10 bytes"),
+        "{reason}"
+    );
     disk.set_available(1 << 30);
     assert_eq!(net.call(b, ask(old)), Reply::Done);
     assert_eq!(net.state(b), MemberState::Removed);
@@ -220,29 +223,29 @@ fn damaged_data_makes_way_when_it_is_asked_to() {
 }
 
 #[test]
-fn whose_data_it_is_must_be_known_to_set_it_aside() {
+fn quarantine_requires_a_readable_identity() {
     let mut net = Net::group_of(1, |_| {});
     let old = net.id("a");
     net.crash("a");
     assert!(net.members["a"].disk.flip(Path::new("identity"), 26, 0));
     net.start("a");
-    assert!(net.state("a") == MemberState::Damaged && !net.groups("a").can_set_aside());
-    let ask = Request::SetAside { incarnation: old };
+    assert!(net.state("a") == MemberState::Damaged && !net.groups("a").can_quarantine());
+    let ask = Request::Quarantine { incarnation: old };
     assert!(matches!(
         net.call("a", ask),
-        Reply::Refused(Refused::SetAside(_))
+        Reply::Refused(Refused::Quarantine(_))
     ));
 }
 
 #[test]
-fn state_that_is_lost_or_a_log_that_is_lost_is_damage() {
+fn lost_state_or_log_is_damage() {
     // The state is lost, but the log was already compacted.
     let mut net = Net::group_of(1, |config| {
         config.compact_after_entries = 10;
         config.keep_entries = 2;
     });
     for _ in 0..50 {
-        net.answer("a", None, "add x 5");
+        net.write_ok("a", None, "add x 5");
     }
     net.run_for(Duration::from_secs(1));
     assert!(net.groups("a").raft(GROUP).unwrap().log_start().index > 10);
@@ -252,7 +255,7 @@ fn state_that_is_lost_or_a_log_that_is_lost_is_damage() {
     assert_eq!(net.state("a"), MemberState::Damaged);
 
     let mut net = Net::group_of(1, |_| {});
-    net.answer("a", None, "add x 5");
+    net.write_ok("a", None, "add x 5");
     assert_eq!(net.call("a", Request::Snapshot), Reply::Done);
     net.crash("a");
     net.members["a"]
@@ -264,11 +267,11 @@ fn state_that_is_lost_or_a_log_that_is_lost_is_damage() {
 }
 
 #[test]
-fn segments_that_are_lost_are_damage_whatever_the_state_has_applied() {
+fn lost_segments_are_damage_even_if_applied() {
     for keep in [0, 1] {
         let mut net = Net::group_of(1, |_| {});
         for _ in 0..300 {
-            net.answer("a", None, "add x 5");
+            net.write_ok("a", None, "add x 5");
         }
         assert_eq!(net.call("a", Request::Snapshot), Reply::Done);
         net.crash("a");
@@ -301,7 +304,7 @@ fn the_loss_of_the_file_that_names_the_newest_segment_is_damage() {
 
 /// With only its identity left, a member has forgotten its votes and acknowledgements.
 #[test]
-fn an_identity_that_has_lost_log_and_state_is_damaged_but_not_one_that_never_had_any() {
+fn missing_log_is_damage_only_if_one_was_created() {
     let mut net = Net::group_of(3, |_| {});
     net.crash("b");
     let b = net.members.get_mut("b").unwrap();
@@ -311,22 +314,22 @@ fn an_identity_that_has_lost_log_and_state_is_damaged_but_not_one_that_never_had
     assert_eq!(net.state("b"), MemberState::Damaged);
 
     let disk = MemFs::default();
-    let seam: Disk = Arc::new(disk.clone());
+    let fs: Disk = Arc::new(disk.clone());
     for life in 1..4 {
         // Each time it dies before it has a log.
-        let identity = open_identity(&seam, CLUSTER, "a", MemberId(life), &[]).unwrap();
-        assert_eq!((identity.id, identity.begun), (MemberId(1), false));
+        let identity = open_identity(&fs, CLUSTER, "a", MemberId(life), &[]).unwrap();
+        assert_eq!((identity.id, identity.log_created), (MemberId(1), false));
         disk.crash(&mut fastrand::Rng::with_seed(life));
     }
-    let identity = open_identity(&seam, CLUSTER, "a", MemberId(9), &[]).unwrap();
+    let identity = open_identity(&fs, CLUSTER, "a", MemberId(9), &[]).unwrap();
     let config = Config::new(Default::default(), 9);
     let store = MapStore::default();
-    let started = recover(config, &identity, &seam, &store, Duration::ZERO).unwrap();
+    let started = recover(config, &identity, &fs, &store, Duration::ZERO).unwrap();
     assert_eq!(started.groups.state(), MemberState::Empty);
     assert!(
-        open_identity(&seam, CLUSTER, "a", MemberId(9), &[])
+        open_identity(&fs, CLUSTER, "a", MemberId(9), &[])
             .unwrap()
-            .begun
+            .log_created
     );
 }
 
@@ -334,7 +337,7 @@ fn an_identity_that_has_lost_log_and_state_is_damaged_but_not_one_that_never_had
 fn a_state_store_that_fails_takes_the_member_out_of_service() {
     let mut net = Net::group_of(1, |_| {});
     net.members["a"].store.damage();
-    let waiting = net.ask(
+    let waiting = net.send_request(
         "a",
         Request::Write(Write {
             session: None,

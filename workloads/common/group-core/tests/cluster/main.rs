@@ -2,12 +2,12 @@
 #![allow(clippy::unwrap_used)]
 
 mod chaos;
-mod fitness;
+mod degradation;
 mod harness;
 mod install;
 mod levels;
 mod lifecycle;
 mod membership;
+mod observed_status;
 mod requests;
-mod shown;
 mod snapshots;

@@ -12,7 +12,7 @@ use crate::harness::*;
 #[test]
 fn a_learner_appears_when_the_leader_addresses_it_and_is_promoted() {
     let mut net = Net::group_of(1, |_| {});
-    net.answer("a", None, "add x 5");
+    net.write_ok("a", None, "add x 5");
     net.add("b");
     assert_eq!(net.state("b"), MemberState::Empty);
     net.add_learner("b");
@@ -45,14 +45,14 @@ fn a_learner_appears_when_the_leader_addresses_it_and_is_promoted() {
 }
 
 #[test]
-fn a_removed_member_stands_aside_and_comes_back_as_another() {
+fn removed_member_is_quarantined_and_rejoins_with_a_new_identity() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();
     let removed = ["a", "b", "c"]
         .into_iter()
         .find(|name| **name != *leader)
         .unwrap();
-    net.answer(removed, None, "add x 5");
+    net.write_ok(removed, None, "add x 5");
     let old = net.id(removed);
     net.remove(old);
     net.until("the member to learn of its removal", |net| {
@@ -67,7 +67,7 @@ fn a_removed_member_stands_aside_and_comes_back_as_another() {
     assert_eq!(net.change(change), Reply::Refused(Refused::Removed(old)));
     let new = net.restart(removed);
     assert_ne!(new, old);
-    assert_eq!(net.members[removed].identity.set_aside, Some(old));
+    assert_eq!(net.members[removed].identity.quarantined, Some(old));
     assert_eq!(net.state(removed), MemberState::Empty);
     let names = net.members[removed]
         .disk
@@ -80,7 +80,7 @@ fn a_removed_member_stands_aside_and_comes_back_as_another() {
 }
 
 #[test]
-fn a_member_removed_while_it_was_away_is_told() {
+fn member_removed_while_down_is_notified() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();
     let away = ["a", "b", "c"]
@@ -103,18 +103,18 @@ fn a_member_removed_while_it_was_away_is_told() {
 fn a_leader_removes_itself() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();
-    net.answer(&leader, None, "add x 5");
+    net.write_ok(&leader, None, "add x 5");
     net.remove(net.id(&leader));
     net.until("the leader to learn of its removal", |net| {
         net.state(&leader) == MemberState::Removed
     });
     let new = net.wait_leader();
     assert_ne!(new, leader);
-    assert_eq!(net.answer(&new, None, "add x 1"), "6");
+    assert_eq!(net.write_ok(&new, None, "add x 1"), "6");
 }
 
 #[test]
-fn leadership_is_handed_over() {
+fn leadership_is_transferred() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();
     let to = ["a", "b", "c"]
@@ -142,7 +142,7 @@ fn leadership_is_handed_over() {
 }
 
 #[test]
-fn a_change_decided_on_another_configuration_is_refused() {
+fn change_based_on_an_outdated_configuration_is_refused() {
     let mut net = Net::group_of(1, |_| {});
     let id = net.add("b");
     let change = Change::AddLearner(id, net.members["b"].contact());

@@ -38,7 +38,7 @@ fn follower(net: &mut Net) -> String {
 fn any_member_takes_writes_and_reads() {
     let mut net = Net::group_of(3, |_| {});
     for (count, name) in ["a", "b", "c"].into_iter().cycle().take(9).enumerate() {
-        assert_eq!(net.answer(name, None, "add x 1"), (count + 1).to_string());
+        assert_eq!(net.write_ok(name, None, "add x 1"), (count + 1).to_string());
         for other in ["a", "b", "c"] {
             assert_eq!(net.read(other, "x"), count as u64 + 1, "on {other}");
         }
@@ -46,20 +46,20 @@ fn any_member_takes_writes_and_reads() {
 }
 
 #[test]
-fn a_session_s_retry_is_answered_as_the_first_time_by_any_leader() {
+fn session_retry_gets_the_cached_response_from_any_leader() {
     let mut net = Net::group_of(3, |_| {});
     let session = open(&mut net, "b", 60_000);
-    assert_eq!(net.answer("a", Some((session, 1)), "add x 5"), "5");
-    assert_eq!(net.answer("b", Some((session, 1)), "add x 5"), "5");
+    assert_eq!(net.write_ok("a", Some((session, 1)), "add x 5"), "5");
+    assert_eq!(net.write_ok("b", Some((session, 1)), "add x 5"), "5");
     let old = net.wait_leader();
     net.crash(&old);
     let new = net.wait_leader();
-    assert_eq!(net.answer(&new, Some((session, 1)), "add x 5"), "5");
+    assert_eq!(net.write_ok(&new, Some((session, 1)), "add x 5"), "5");
     assert_eq!(
         outcome(net.write(&new, Some((session, 1)), "add x 6")),
         Outcome::SequenceReused
     );
-    assert_eq!(net.answer(&new, Some((session, 2)), "add x 5"), "10");
+    assert_eq!(net.write_ok(&new, Some((session, 2)), "add x 5"), "10");
     assert_eq!(
         outcome(net.write(&new, Some((session, 1)), "add x 5")),
         Outcome::SequenceTooLow { last: 2 }
@@ -76,7 +76,7 @@ fn a_session_s_retry_is_answered_as_the_first_time_by_any_leader() {
 
 /// Clocks differ by days and jump by days on the leader. A session still lives exactly for its lifetime.
 #[test]
-fn no_member_s_clock_ends_a_session_early_or_keeps_it() {
+fn session_expiry_ignores_clock_skew_and_jumps() {
     const DAY: Duration = Duration::from_secs(86_400);
     let mut net = Net::group_of(3, |_| {});
     let session = open(&mut net, "a", 60_000);
@@ -88,7 +88,7 @@ fn no_member_s_clock_ends_a_session_early_or_keeps_it() {
             match net.write("b", Some((session, number)), "add x 1") {
                 Reply::Refused(_) | Reply::Unknown => net.advance(),
                 reply => {
-                    let sum = Outcome::Answer(number.to_string().into());
+                    let sum = Outcome::Response(number.to_string().into());
                     return assert_eq!(outcome(reply), sum);
                 }
             }
@@ -96,10 +96,10 @@ fn no_member_s_clock_ends_a_session_early_or_keeps_it() {
     };
     for name in ["a", "b", "c"] {
         let leader = net.wait_leader();
-        net.members.get_mut(&leader).unwrap().ahead += DAY;
+        net.members.get_mut(&leader).unwrap().clock_offset += DAY;
         still_lives(&mut net);
         let other = follower(&mut net);
-        net.members.get_mut(&other).unwrap().ahead += 3 * DAY;
+        net.members.get_mut(&other).unwrap().clock_offset += 3 * DAY;
         let to = Some(net.id(name));
         let leader = net.wait_leader();
         net.call(&leader, Request::Transfer { to });
@@ -116,7 +116,7 @@ fn no_member_s_clock_ends_a_session_early_or_keeps_it() {
 
 /// Without other writes the log carries no time. The session clock must still advance, and not too fast.
 #[test]
-fn a_session_ends_in_its_time_though_leaders_change() {
+fn session_expires_on_time_across_leader_changes() {
     let mut net = Net::group_of(3, |_| {});
     let session = open(&mut net, "a", 60_000);
     let hand_over = |net: &mut Net| {
@@ -129,10 +129,10 @@ fn a_session_ends_in_its_time_though_leaders_change() {
     };
     (0..10).for_each(|_| hand_over(&mut net));
     let leader = net.wait_leader();
-    assert_eq!(net.answer(&leader, Some((session, 1)), "add x 1"), "1");
+    assert_eq!(net.write_ok(&leader, Some((session, 1)), "add x 1"), "1");
     (0..10).for_each(|_| hand_over(&mut net));
     let leader = net.wait_leader();
-    assert_eq!(net.answer(&leader, Some((session, 2)), "add x 1"), "2");
+    assert_eq!(net.write_ok(&leader, Some((session, 2)), "add x 1"), "2");
     (0..13).for_each(|_| hand_over(&mut net));
     let leader = net.wait_leader();
     assert_eq!(
@@ -146,10 +146,10 @@ fn a_session_expires_by_the_clock_in_the_log() {
     let mut net = Net::group_of(1, |config| config.max_sessions = 2);
     let session = open(&mut net, "a", 1000);
     net.run_for(Duration::from_millis(900));
-    assert_eq!(net.answer("a", Some((session, 1)), "add x 1"), "1");
+    assert_eq!(net.write_ok("a", Some((session, 1)), "add x 1"), "1");
     net.run_for(Duration::from_millis(900));
     assert_eq!(
-        net.answer("a", Some((session, 2)), "add x 1"),
+        net.write_ok("a", Some((session, 2)), "add x 1"),
         "2",
         "it was renewed"
     );
@@ -173,13 +173,13 @@ fn a_duplicated_forward_is_applied_and_answered_once() {
     net.duplicate = true;
     let follower = follower(&mut net);
     for count in 1..=20 {
-        assert_eq!(net.answer(&follower, None, "add x 1"), count.to_string());
+        assert_eq!(net.write_ok(&follower, None, "add x 1"), count.to_string());
     }
     assert_eq!(net.read(&follower, "x"), 20);
 }
 
 /// Has the leader append a forwarded write, and returns a delayed duplicate of the forward.
-fn taken_once(net: &mut Net) -> (String, u64, Vec<(MemberId, MemberId, Bytes)>) {
+fn forward_once(net: &mut Net) -> (String, u64, Vec<(MemberId, MemberId, Bytes)>) {
     let (leader, follower) = (net.wait_leader(), follower(net));
     net.run_for(Duration::from_millis(200));
     let before = net.groups(&leader).raft(GROUP).unwrap().last_index();
@@ -187,7 +187,7 @@ fn taken_once(net: &mut Net) -> (String, u64, Vec<(MemberId, MemberId, Bytes)>) 
         session: None,
         command: "add x 1".into(),
     };
-    let ticket = net.ask(&follower, Request::Write(write));
+    let ticket = net.send_request(&follower, Request::Write(write));
     let copies = net.copies();
     net.advance();
     let taken = net.groups(&leader).raft(GROUP).unwrap().last_index();
@@ -197,9 +197,9 @@ fn taken_once(net: &mut Net) -> (String, u64, Vec<(MemberId, MemberId, Bytes)>) 
 
 /// A refusal means never applied, so a duplicate must not be refused when the first copy may be in the log.
 #[test]
-fn a_restarted_leader_does_not_refuse_what_its_earlier_life_may_have_taken() {
+fn restarted_leader_does_not_refuse_a_forward_it_may_have_appended() {
     let mut net = Net::group_of(3, |_| {});
-    let (leader, ticket, copies) = taken_once(&mut net);
+    let (leader, ticket, copies) = forward_once(&mut net);
     net.restart(&leader);
     net.deliver_late(copies);
     net.until("an answer", |net| net.replies.contains_key(&ticket));
@@ -209,9 +209,9 @@ fn a_restarted_leader_does_not_refuse_what_its_earlier_life_may_have_taken() {
 }
 
 #[test]
-fn a_deposed_leader_does_not_refuse_what_it_has_taken() {
+fn deposed_leader_does_not_refuse_a_forward_it_appended() {
     let mut net = Net::group_of(3, |_| {});
-    let (leader, ticket, copies) = taken_once(&mut net);
+    let (leader, ticket, copies) = forward_once(&mut net);
     net.advance();
     net.cut(&leader);
     let term = net.groups(&leader).raft(GROUP).unwrap().term();
@@ -225,7 +225,7 @@ fn a_deposed_leader_does_not_refuse_what_it_has_taken() {
     net.until("an answer", |net| net.replies.contains_key(&ticket));
     assert_eq!(
         outcome(net.replies[&ticket].clone()),
-        Outcome::Answer("1".into())
+        Outcome::Response("1".into())
     );
 }
 
@@ -251,7 +251,7 @@ fn a_forward_of_an_earlier_term_has_no_effect_ever() {
             message: PeerMessage {
                 group: GROUP,
                 body,
-                fitness: None,
+                health: None,
             },
         },
     );
@@ -262,7 +262,7 @@ fn a_forward_of_an_earlier_term_has_no_effect_ever() {
 }
 
 #[test]
-fn a_leader_does_not_take_what_members_could_not_decode() {
+fn leader_refuses_an_undecodable_forward() {
     let mut net = Net::group_of(3, |_| {});
     let (leader, follower) = (net.wait_leader(), follower(&mut net));
     let raft = net.groups(&leader).raft(GROUP).unwrap();
@@ -281,7 +281,7 @@ fn a_leader_does_not_take_what_members_could_not_decode() {
             message: PeerMessage {
                 group: GROUP,
                 body,
-                fitness: None,
+                health: None,
             },
         },
     );
@@ -289,7 +289,7 @@ fn a_leader_does_not_take_what_members_could_not_decode() {
 }
 
 #[test]
-fn what_was_sent_and_not_answered_is_unknown_and_what_was_not_sent_is_refused() {
+fn unanswered_forward_is_unknown_and_unsent_write_is_refused() {
     let mut net = Net::group_of(3, |_| {});
     let (leader, follower) = (net.wait_leader(), follower(&mut net));
     net.cut(&leader);
@@ -299,18 +299,18 @@ fn what_was_sent_and_not_answered_is_unknown_and_what_was_not_sent_is_refused() 
             command: "add x 1".into(),
         })
     };
-    let sent = net.ask(&follower, write());
+    let sent = net.send_request(&follower, write());
     let id = net.id(&leader);
     net.step(&follower, Input::Unreachable(id));
     assert_eq!(net.replies[&sent], Reply::Unknown);
-    let sent = net.ask(&follower, write());
+    let sent = net.send_request(&follower, write());
     net.run_for(Duration::from_secs(6));
     assert_eq!(net.replies[&sent], Reply::Unknown);
     // Only the old leader appended it, and another entry replaces it, so it is certainly not applied.
-    let alone = net.ask(&leader, write());
+    let alone = net.send_request(&leader, write());
     net.heal();
     let new = net.wait_leader();
-    net.answer(&new, None, "add x 7");
+    net.write_ok(&new, None, "add x 7");
     net.caught_up(&leader);
     net.run_for(Duration::from_secs(1));
     assert!(
@@ -322,11 +322,11 @@ fn what_was_sent_and_not_answered_is_unknown_and_what_was_not_sent_is_refused() 
 }
 
 #[test]
-fn a_proposal_that_lost_its_place_is_certainly_not_applied() {
+fn overwritten_proposal_is_refused() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();
     net.cut(&leader);
-    let alone = net.ask(
+    let alone = net.send_request(
         &leader,
         Request::Write(Write {
             session: None,
@@ -335,7 +335,7 @@ fn a_proposal_that_lost_its_place_is_certainly_not_applied() {
     );
     assert!(!net.replies.contains_key(&alone));
     let new = net.wait_leader();
-    net.answer(&new, None, "add x 7");
+    net.write_ok(&new, None, "add x 7");
     net.heal();
     net.until("an answer", |net| net.replies.contains_key(&alone));
     assert!(
@@ -349,15 +349,15 @@ fn a_proposal_that_lost_its_place_is_certainly_not_applied() {
 }
 
 #[test]
-fn a_cut_off_leader_serves_no_linearizable_read_and_its_stale_reads_say_their_age() {
+fn partitioned_leader_serves_only_stale_reads_with_a_bound() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();
-    net.answer(&leader, None, "add x 1");
+    net.write_ok(&leader, None, "add x 1");
     let begun = net.now;
     net.read(&leader, "x");
     net.cut(&leader);
     let cut_off = net.now;
-    let waiting = net.ask(&leader, Request::Read);
+    let waiting = net.send_request(&leader, Request::Read);
     net.run_for(Duration::from_secs(4));
     assert!(matches!(
         net.replies[&waiting],
@@ -384,7 +384,7 @@ fn a_cut_off_leader_serves_no_linearizable_read_and_its_stale_reads_say_their_ag
 fn below_the_reserve_writes_are_refused_here_and_when_forwarded_but_reads_go_on() {
     let mut net = Net::group_of(3, |_| {});
     let (leader, follower) = (net.wait_leader(), follower(&mut net));
-    net.answer(&leader, None, "add x 1");
+    net.write_ok(&leader, None, "add x 1");
     // Fill the leader's disk last, or it would transfer leadership to a member with space.
     for name in ["a", "b", "c"].into_iter().filter(|name| *name != leader) {
         net.step(name, Input::ReadOnly(true));
@@ -404,7 +404,7 @@ fn below_the_reserve_writes_are_refused_here_and_when_forwarded_but_reads_go_on(
         net.step(name, Input::ReadOnly(false));
     }
     net.run_for(Duration::from_millis(200));
-    assert_eq!(net.answer(&follower, None, "add x 1"), "2");
+    assert_eq!(net.write_ok(&follower, None, "add x 1"), "2");
 }
 
 #[test]
@@ -415,7 +415,7 @@ fn tables_are_bounded() {
     net.cut(&leader);
     let tickets: Vec<u64> = (0..8)
         .map(|_| {
-            net.ask(
+            net.send_request(
                 &follower,
                 Request::Write(Write {
                     session: None,

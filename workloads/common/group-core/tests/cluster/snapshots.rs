@@ -17,7 +17,7 @@ fn small(config: &mut Config) {
 
 fn fill(net: &mut Net, name: &str, count: usize) {
     for at in 0..count {
-        net.answer(name, None, &format!("fill key{at} 100"));
+        net.write_ok(name, None, &format!("fill key{at} 100"));
     }
 }
 
@@ -52,7 +52,7 @@ fn lagging() -> (Net, u64) {
         panic!("{opened:?}")
     };
     net.crash("c");
-    assert_eq!(net.answer("a", Some((session, 1)), "add x 5"), "5");
+    assert_eq!(net.write_ok("a", Some((session, 1)), "add x 5"), "5");
     fill(&mut net, "a", 60);
     (net, session)
 }
@@ -72,7 +72,7 @@ fn a_lagging_member_gets_a_snapshot_with_the_sessions_in_it() {
     );
     assert_eq!(net.wait_leader(), "c");
     assert_eq!(
-        net.answer("c", Some((session, 1)), "add x 5"),
+        net.write_ok("c", Some((session, 1)), "add x 5"),
         "5",
         "not applied again"
     );
@@ -101,7 +101,7 @@ fn receiving_survives_losses_duplicates_cuts_and_restarts_of_both() {
         (net.lose, net.duplicate) = (0, false);
         net.heal();
         let leader = net.wait_leader();
-        net.answer(&leader, None, "add y 1");
+        net.write_ok(&leader, None, "add y 1");
         net.caught_up("c");
         net.until("all to apply", |net| {
             net.applied("c") == net.applied(&leader)
@@ -112,7 +112,7 @@ fn receiving_survives_losses_duplicates_cuts_and_restarts_of_both() {
 }
 
 #[test]
-fn the_log_is_cut_and_its_segments_go_but_never_what_is_not_durable() {
+fn compaction_drops_segments_only_behind_durable_state() {
     let mut net = Net::group_of(1, small);
     for round in 0..30u64 {
         fill(&mut net, "a", 40);
@@ -136,7 +136,7 @@ fn the_log_is_cut_and_its_segments_go_but_never_what_is_not_durable() {
 }
 
 #[test]
-fn an_idle_group_does_not_hold_the_log_back() {
+fn idle_group_does_not_pin_wal_segments() {
     let mut net = Net::new(1, |config| {
         config.many_groups = true;
         config.max_segments = 3;

@@ -33,7 +33,7 @@ impl<B> Guarded<B> {
         }
     }
 
-    fn judge(&mut self, data: &[u8]) -> Result<(), String> {
+    fn check(&mut self, data: &[u8]) -> Result<(), String> {
         let rest = self.prefix.iter_mut().skip(self.read);
         rest.zip(data).for_each(|(place, byte)| *place = *byte);
         self.read = self.read.saturating_add(data.len());
@@ -68,7 +68,7 @@ where
             if let Some(data) = frame.data_ref()
                 && !this.greeted.load(Ordering::Relaxed)
             {
-                this.judge(data)?;
+                this.check(data)?;
             }
             Ok(frame)
         })))
@@ -91,9 +91,9 @@ mod tests {
     use super::*;
 
     /// A body that yields the given chunks.
-    struct Pieces(VecDeque<Vec<u8>>);
+    struct Chunks(VecDeque<Vec<u8>>);
 
-    impl Body for Pieces {
+    impl Body for Chunks {
         type Data = Bytes;
         type Error = Infallible;
 
@@ -107,7 +107,7 @@ mod tests {
     }
 
     async fn let_in(greeted: bool, pieces: &[&[u8]]) -> bool {
-        let pieces = Pieces(pieces.iter().map(|piece| piece.to_vec()).collect());
+        let pieces = Chunks(pieces.iter().map(|piece| piece.to_vec()).collect());
         let mut body = Guarded::new(pieces, Arc::new(AtomicBool::new(greeted)));
         loop {
             match std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {

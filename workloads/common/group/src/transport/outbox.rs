@@ -167,7 +167,7 @@ fn contacts_size(
 
 /// Refuses an unsent forwarded command on behalf of its target, so that the client gets a definite refusal instead of
 /// an unknown outcome.
-pub(crate) fn give_back(to: MemberId, contact: &Contact, unsent: Outgoing, events: &Events) {
+pub(crate) fn refuse_unsent(to: MemberId, contact: &Contact, unsent: Outgoing, events: &Events) {
     let PeerMessage { group, body, .. } = unsent.message;
     let PeerBody::Forward { id, .. } = body else {
         return;
@@ -180,7 +180,7 @@ pub(crate) fn give_back(to: MemberId, contact: &Contact, unsent: Outgoing, event
         message: PeerMessage {
             group,
             body,
-            fitness: None,
+            health: None,
         },
     }));
 }
@@ -224,7 +224,7 @@ mod tests {
             message: PeerMessage {
                 group: 1,
                 body,
-                fitness: None,
+                health: None,
             },
             trace: None,
         }
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_closed_box_takes_nothing() {
+    fn closed_outbox_rejects_messages() {
         let outbox = Outbox::new(limits());
         let first = outbox.open();
         assert_eq!(outbox.close().len(), 0);

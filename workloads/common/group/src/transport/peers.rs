@@ -9,14 +9,14 @@ use quorate_raft::{Contact, MemberId};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
-use super::courier::Courier;
-use super::outbox::{Outbox, Outgoing, give_back};
+use super::outbox::{Outbox, Outgoing, refuse_unsent};
+use super::sender::PeerSender;
 use crate::events::{Event, Events};
 use crate::metrics::{Metrics, PeerMetrics};
 use crate::options::Options;
 
 /// Idle timeout for a peer that is in no configuration, such as a joining member's leader or a removed member.
-const UNUSED: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The outgoing connections to all peers in use.
 pub(crate) struct Peers {
@@ -25,19 +25,19 @@ pub(crate) struct Peers {
     events: Events,
     metrics: Arc<Metrics>,
     known: BTreeMap<MemberId, Peer>,
-    couriers: JoinSet<()>,
+    senders: JoinSet<()>,
 }
 
 struct Peer {
     contact: Contact,
-    moved: watch::Sender<Contact>,
+    contact_updates: watch::Sender<Contact>,
     outbox: Arc<Outbox>,
-    nudge: Arc<Notify>,
-    courier: tokio::task::AbortHandle,
+    reconnect: Arc<Notify>,
+    sender: tokio::task::AbortHandle,
     metrics: PeerMetrics,
     used: Instant,
     /// When dropped messages were last reported to the groups.
-    told: Option<Instant>,
+    drop_reported: Option<Instant>,
 }
 
 impl Peers {
@@ -53,14 +53,14 @@ impl Peers {
             events,
             metrics,
             known: BTreeMap::new(),
-            couriers: JoinSet::new(),
+            senders: JoinSet::new(),
         }
     }
 
     /// Queues a message for the peer, or drops it and notifies the groups. Never blocks.
     pub(crate) fn send(&mut self, to: MemberId, contact: Contact, message: Outgoing) {
         if !self.known.contains_key(&to) {
-            let peer = self.employ(to, contact.clone());
+            let peer = self.spawn_sender(to, contact.clone());
             self.known.insert(to, peer);
         }
         let Some(peer) = self.known.get_mut(&to) else {
@@ -68,67 +68,67 @@ impl Peers {
         };
         if peer.contact != contact {
             peer.contact = contact.clone();
-            peer.moved.send_replace(contact);
+            peer.contact_updates.send_replace(contact);
         }
         peer.used = Instant::now();
         if let Err(unsent) = peer.outbox.push(message) {
             peer.metrics.dropped.inc();
-            give_back(to, &peer.contact, *unsent, &self.events);
+            refuse_unsent(to, &peer.contact, *unsent, &self.events);
             // Rate-limited, because a group may react by sending again, which would loop forever.
             if peer
-                .told
-                .is_none_or(|told| told.elapsed() >= self.options.core.heartbeat_interval)
+                .drop_reported
+                .is_none_or(|reported| reported.elapsed() >= self.options.core.heartbeat_interval)
             {
-                peer.told = Some(peer.used);
+                peer.drop_reported = Some(peer.used);
                 self.events.send(Event::Input(Input::Unreachable(to)));
             }
         }
     }
 
     /// Skips the reconnect backoff for a peer that has just connected to this member.
-    pub(crate) fn nudge(&self, id: MemberId) {
+    pub(crate) fn reconnect_now(&self, id: MemberId) {
         if let Some(peer) = self.known.get(&id) {
-            peer.nudge.notify_one();
+            peer.reconnect.notify_one();
         }
     }
 
     /// Closes idle connections to peers that are not `wanted`.
     pub(crate) fn retain(&mut self, wanted: impl Fn(MemberId) -> bool) {
         self.known.retain(|id, peer| {
-            let keep = wanted(*id) || peer.used.elapsed() < UNUSED;
+            let keep = wanted(*id) || peer.used.elapsed() < IDLE_TIMEOUT;
             if !keep {
-                peer.courier.abort();
+                peer.sender.abort();
                 tracing::info!(peer = %id, name = peer.contact.name, "connection to a former member ended");
             }
             keep
         });
-        while self.couriers.try_join_next().is_some() {}
+        while self.senders.try_join_next().is_some() {}
     }
 
-    fn employ(&mut self, to: MemberId, contact: Contact) -> Peer {
+    fn spawn_sender(&mut self, to: MemberId, contact: Contact) -> Peer {
         let outbox = Arc::new(Outbox::new(self.options.transport));
         let nudge = Arc::new(Notify::new());
         let metrics = self.metrics.peer(&contact.name);
         let (moved, watched) = watch::channel(contact.clone());
-        let courier = Courier {
+        let sender = PeerSender {
             options: Arc::clone(&self.options),
             me: self.me,
             peer: to,
             contact: watched,
             outbox: Arc::clone(&outbox),
-            nudge: Arc::clone(&nudge),
+            reconnect: Arc::clone(&nudge),
             events: self.events.clone(),
             metrics: metrics.clone(),
         };
         Peer {
             contact,
-            moved,
+            contact_updates: moved,
             outbox,
-            nudge,
-            courier: self.couriers.spawn(courier.run()),
+            reconnect: nudge,
+            sender: self.senders.spawn(sender.run()),
             metrics,
             used: Instant::now(),
-            told: None,
+            drop_reported: None,
         }
     }
 }

@@ -23,7 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::door::{Delivery, Door};
+use super::listener::{Delivery, PeerListener};
 use super::outbox::Outgoing;
 use super::peers::Peers;
 use super::proto::peer_server::{Peer, PeerServer};
@@ -33,10 +33,10 @@ use crate::metrics::Metrics;
 use crate::options::{Options, TransportLimits};
 
 /// Long enough for a heavily loaded machine.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One member's transport.
-struct End {
+struct Endpoint {
     me: MemberId,
     contact: Contact,
     options: Arc<Options>,
@@ -74,7 +74,7 @@ impl Default for Setup {
     }
 }
 
-impl End {
+impl Endpoint {
     async fn open(id: u64, setup: Setup) -> Self {
         let ip: IpAddr = setup.ip.parse().unwrap();
         let listener = TcpListener::bind(setup.at.unwrap_or(SocketAddr::new(ip, 0)))
@@ -100,7 +100,7 @@ impl End {
         let (delivered, deliveries) = mpsc::channel(8);
         let (inputs_sender, inputs) = mpsc::unbounded_channel();
         let stop = CancellationToken::new();
-        let door = Arc::new(Door {
+        let peer_listener = Arc::new(PeerListener {
             options: Arc::clone(&options),
             me,
             events: events.clone(),
@@ -109,14 +109,20 @@ impl End {
             calls: Default::default(),
         });
         let mut tasks = tokio::task::JoinSet::new();
-        tasks.spawn(door.serve(listener, stop.clone()));
+        tasks.spawn(peer_listener.serve(listener, stop.clone()));
         tasks.spawn(async move {
             while let Some(event) = told.recv().await {
                 match event {
-                    Event::Hello { from, answer, .. } if setup.removed == Some(from) => {
+                    Event::Hello {
+                        from,
+                        response: answer,
+                        ..
+                    } if setup.removed == Some(from) => {
                         answer.send(Admission::Removed(vec![3, 4])).unwrap();
                     }
-                    Event::Hello { answer, .. } => answer.send(Admission::Welcome).unwrap(),
+                    Event::Hello {
+                        response: answer, ..
+                    } => answer.send(Admission::Welcome).unwrap(),
                     Event::Input(input) => drop(inputs_sender.send(input)),
                     other => panic!("{other:?}"),
                 }
@@ -136,7 +142,7 @@ impl End {
         }
     }
 
-    fn send(&mut self, to: &End, text: &str) {
+    fn send(&mut self, to: &Endpoint, text: &str) {
         self.send_as(to.me, to.contact.clone(), text, None);
     }
 
@@ -153,7 +159,7 @@ impl End {
                 message: PeerMessage {
                     group: 7,
                     body,
-                    fitness: None,
+                    health: None,
                 },
                 trace,
             },
@@ -161,8 +167,8 @@ impl End {
     }
 
     /// Sends until something arrives: what is sent while there is no connection is dropped.
-    async fn send_until(&mut self, to: &mut End, text: &str) {
-        timeout(PATIENCE, async {
+    async fn send_until(&mut self, to: &mut Endpoint, text: &str) {
+        timeout(TIMEOUT, async {
             loop {
                 self.send_as(to.me, to.contact.clone(), text, None);
                 tokio::select! {
@@ -176,14 +182,14 @@ impl End {
     }
 
     async fn delivery(&mut self) -> Delivery {
-        timeout(PATIENCE, self.deliveries.recv())
+        timeout(TIMEOUT, self.deliveries.recv())
             .await
             .unwrap()
             .unwrap()
     }
 
     async fn input(&mut self, wanted: impl Fn(&Input) -> bool) -> Input {
-        timeout(PATIENCE, async {
+        timeout(TIMEOUT, async {
             loop {
                 let input = self.inputs.recv().await.unwrap();
                 if wanted(&input) {
@@ -201,7 +207,7 @@ impl End {
     }
 
     /// Asserts that nothing is delivered for 300 ms.
-    async fn nothing_came(&mut self) {
+    async fn assert_nothing_received(&mut self) {
         let quiet = timeout(Duration::from_millis(300), self.deliveries.recv()).await;
         assert!(quiet.is_err(), "{quiet:?}");
     }
@@ -231,8 +237,8 @@ fn texts(delivery: &Delivery) -> Vec<String> {
 #[tokio::test]
 async fn messages_come_in_order_over_one_connection_with_sender_and_trace() {
     let (mut a, mut b) = (
-        End::open(1, Setup::default()).await,
-        End::open(2, Setup::default()).await,
+        Endpoint::open(1, Setup::default()).await,
+        Endpoint::open(2, Setup::default()).await,
     );
     let trace = TraceContext::root();
     a.send_as(b.me, b.contact.clone(), "0", Some(trace));
@@ -259,8 +265,8 @@ async fn messages_come_in_order_over_one_connection_with_sender_and_trace() {
 #[tokio::test]
 async fn large_messages_pass_and_too_large_ones_never_leave() {
     let (mut a, mut b) = (
-        End::open(1, Setup::default()).await,
-        End::open(2, Setup::default()).await,
+        Endpoint::open(1, Setup::default()).await,
+        Endpoint::open(2, Setup::default()).await,
     );
     let largest = "x".repeat(a.options.transport.max_message_bytes() - 200);
     a.send(&b, &largest);
@@ -272,17 +278,17 @@ async fn large_messages_pass_and_too_large_ones_never_leave() {
 }
 
 #[tokio::test]
-async fn a_receiver_takes_no_larger_frame_whatever_the_sender_thinks() {
+async fn receiver_enforces_its_own_frame_limit() {
     let small = Setup {
         max_frame_bytes: 1 << 20,
         ..Setup::default()
     };
-    let mut a = End::open(1, Setup::default()).await;
-    let mut b = End::open(2, small).await;
+    let mut a = Endpoint::open(1, Setup::default()).await;
+    let mut b = Endpoint::open(2, small).await;
     a.send_until(&mut b, "the connection stands").await;
     a.send(&b, &"x".repeat(2 << 20));
     a.unreachable(b.me).await;
-    b.nothing_came().await;
+    b.assert_nothing_received().await;
     a.send_until(&mut b, "and comes back").await;
     assert_eq!(a.connections(), 2.0);
 }
@@ -294,25 +300,25 @@ async fn a_hello_that_is_too_large_is_not_read() {
         cluster: "x".repeat(8 << 10).leak(),
         ..Setup::default()
     };
-    let mut a = End::open(1, wordy.clone()).await;
-    let mut b = End::open(2, wordy).await;
+    let mut a = Endpoint::open(1, wordy.clone()).await;
+    let mut b = Endpoint::open(2, wordy).await;
     a.send(&b, "never");
     a.unreachable(b.me).await;
-    b.nothing_came().await;
+    b.assert_nothing_received().await;
 }
 
 #[tokio::test]
 async fn a_peer_that_comes_back_is_found_again() {
     let (mut a, mut b) = (
-        End::open(1, Setup::default()).await,
-        End::open(2, Setup::default()).await,
+        Endpoint::open(1, Setup::default()).await,
+        Endpoint::open(2, Setup::default()).await,
     );
     a.send_until(&mut b, "before").await;
     let at = Some(b.contact.address.parse().unwrap());
     b.stop.cancel();
     drop(b);
     a.unreachable(MemberId(2)).await;
-    let mut b = End::open(
+    let mut b = Endpoint::open(
         2,
         Setup {
             at,
@@ -325,7 +331,7 @@ async fn a_peer_that_comes_back_is_found_again() {
 
 #[tokio::test]
 async fn a_silent_peer_is_noticed() {
-    let mut a = End::open(1, Setup::default()).await;
+    let mut a = Endpoint::open(1, Setup::default()).await;
     // It accepts, and then says nothing, as a stopped process does.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let contact = Contact {
@@ -344,7 +350,7 @@ async fn a_silent_peer_is_noticed() {
 
 #[tokio::test]
 async fn a_command_that_never_left_is_refused_and_not_unknown() {
-    let mut a = End::open(1, Setup::default()).await;
+    let mut a = Endpoint::open(1, Setup::default()).await;
     let gone = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let contact = Contact {
         name: "m-2".into(),
@@ -356,7 +362,7 @@ async fn a_command_that_never_left_is_refused_and_not_unknown() {
     let refusal = PeerMessage {
         group: 7,
         body,
-        fitness: None,
+        health: None,
     };
     // The first message waits for a connection that fails. The second may find the outbox closed.
     a.send_as(MemberId(2), contact.clone(), "x", None);
@@ -427,15 +433,15 @@ async fn the_sender_too_refuses_another_cluster_and_another_identity() {
                 tokio::spawn(connection);
             }
         });
-        let mut a = End::open(1, Setup::default()).await;
+        let mut a = Endpoint::open(1, Setup::default()).await;
         a.send_as(MemberId(2), contact, "x", None);
         if !right {
             a.unreachable(MemberId(2)).await;
         }
-        let hello = timeout(PATIENCE, received.recv()).await.unwrap().unwrap();
+        let hello = timeout(TIMEOUT, received.recv()).await.unwrap().unwrap();
         assert!(matches!(hello.kind, Some(from_sender::Kind::Hello(_))));
         let next = if right {
-            timeout(PATIENCE, received.recv()).await.unwrap()
+            timeout(TIMEOUT, received.recv()).await.unwrap()
         } else {
             received.try_recv().ok()
         };
@@ -446,8 +452,8 @@ async fn the_sender_too_refuses_another_cluster_and_another_identity() {
 
 #[tokio::test]
 async fn a_member_of_another_cluster_is_refused() {
-    let mut a = End::open(1, Setup::default()).await;
-    let mut b = End::open(
+    let mut a = Endpoint::open(1, Setup::default()).await;
+    let mut b = Endpoint::open(
         2,
         Setup {
             cluster: "c-2",
@@ -457,27 +463,27 @@ async fn a_member_of_another_cluster_is_refused() {
     .await;
     a.send(&b, "x");
     a.unreachable(b.me).await;
-    b.nothing_came().await;
+    b.assert_nothing_received().await;
 }
 
 #[tokio::test]
 async fn another_identity_at_a_known_address_is_refused() {
     let (mut a, mut b) = (
-        End::open(1, Setup::default()).await,
-        End::open(3, Setup::default()).await,
+        Endpoint::open(1, Setup::default()).await,
+        Endpoint::open(3, Setup::default()).await,
     );
     // Member 2 was at this address. Its disk was replaced, and the new identity is 3.
     a.send_as(MemberId(2), b.contact.clone(), "x", None);
     a.unreachable(MemberId(2)).await;
-    b.nothing_came().await;
+    b.assert_nothing_received().await;
     a.send_until(&mut b, "under its new identity it is welcome")
         .await;
 }
 
 #[tokio::test]
-async fn a_removed_sender_is_told_for_each_group() {
-    let mut a = End::open(1, Setup::default()).await;
-    let mut b = End::open(
+async fn removed_sender_is_notified_for_each_group() {
+    let mut a = Endpoint::open(1, Setup::default()).await;
+    let mut b = Endpoint::open(
         2,
         Setup {
             removed: Some(a.me),
@@ -499,31 +505,31 @@ async fn a_removed_sender_is_told_for_each_group() {
                 PeerMessage {
                     group: wanted,
                     body: PeerBody::YouWereRemoved,
-                    fitness: None,
+                    health: None,
                 }
             )
         );
     }
-    b.nothing_came().await;
+    b.assert_nothing_received().await;
 }
 
 #[tokio::test]
-async fn a_sender_has_one_call_and_the_newer_one_counts() {
+async fn newer_call_replaces_older_call_of_the_same_sender() {
     let (mut old, mut b) = (
-        End::open(1, Setup::default()).await,
-        End::open(2, Setup::default()).await,
+        Endpoint::open(1, Setup::default()).await,
+        Endpoint::open(2, Setup::default()).await,
     );
     old.send_until(&mut b, "old").await;
     // The same identity connects again: its old process is gone, though its connection may linger.
-    let mut new = End::open(1, Setup::default()).await;
+    let mut new = Endpoint::open(1, Setup::default()).await;
     new.send_until(&mut b, "new").await;
     old.unreachable(b.me).await;
 }
 
 #[tokio::test]
-async fn strangers_are_sent_away() {
+async fn non_grpc_clients_are_disconnected() {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let mut b = End::open(2, Setup::default()).await;
+    let mut b = Endpoint::open(2, Setup::default()).await;
     let mut stranger = tokio::net::TcpStream::connect(&b.contact.address)
         .await
         .unwrap();
@@ -532,10 +538,10 @@ async fn strangers_are_sent_away() {
         .await
         .unwrap();
     let mut answer = Vec::new();
-    let _ = timeout(PATIENCE, stranger.read_to_end(&mut answer))
+    let _ = timeout(TIMEOUT, stranger.read_to_end(&mut answer))
         .await
         .unwrap();
-    b.nothing_came().await;
+    b.assert_nothing_received().await;
 }
 
 #[tokio::test]
@@ -545,7 +551,7 @@ async fn connections_leave_from_the_bind_address() {
         name: "m-2".into(),
         address: listener.local_addr().unwrap().to_string(),
     };
-    let mut a = End::open(
+    let mut a = Endpoint::open(
         1,
         Setup {
             ip: "127.7.6.5",
@@ -554,7 +560,7 @@ async fn connections_leave_from_the_bind_address() {
     )
     .await;
     a.send_as(MemberId(2), contact, "x", None);
-    let (_, from) = timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
+    let (_, from) = timeout(TIMEOUT, listener.accept()).await.unwrap().unwrap();
     assert_eq!(from.ip(), "127.7.6.5".parse::<IpAddr>().unwrap());
 }
 
@@ -564,7 +570,7 @@ async fn a_peer_that_moves_is_found_under_its_name() {
     let hosts = dir.path().join("hosts");
     std::fs::write(&hosts, "127.3.0.1 b.peers.test\n").unwrap();
     let resolver = Arc::new(Resolver::new(Some(hosts.clone())));
-    let mut a = End::open(
+    let mut a = Endpoint::open(
         1,
         Setup {
             resolver,
@@ -572,7 +578,7 @@ async fn a_peer_that_moves_is_found_under_its_name() {
         },
     )
     .await;
-    let mut b = End::open(
+    let mut b = Endpoint::open(
         2,
         Setup {
             ip: "127.3.0.1",
@@ -585,7 +591,7 @@ async fn a_peer_that_moves_is_found_under_its_name() {
     a.send_until(&mut b, "here").await;
     drop(b);
     let at = Some(SocketAddr::new("127.3.0.2".parse().unwrap(), port));
-    let mut b = End::open(
+    let mut b = Endpoint::open(
         2,
         Setup {
             ip: "127.3.0.2",

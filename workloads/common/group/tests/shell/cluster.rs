@@ -20,10 +20,10 @@ use quorate_wire::GroupStatus;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
-use crate::disk::{CountingFs, Gauges};
+use crate::disk::{CountingFs, DiskControls};
 
 /// Long enough for a heavily loaded machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 pub const GROUP: GroupId = 1;
 
 /// A test state machine: `KEY=VALUE` sets a key and returns its previous value.
@@ -83,7 +83,7 @@ pub struct Live {
     pub handle: Handle,
     pub running: Running,
     pub registry: Registry,
-    pub gauges: Arc<Gauges>,
+    pub gauges: Arc<DiskControls>,
 }
 
 impl Cluster {
@@ -135,7 +135,7 @@ impl Cluster {
             machine: Map::default(),
             live: None,
         });
-        self.revive(self.members.len() - 1).await;
+        self.start_member(self.members.len() - 1).await;
     }
 
     fn hosts(&self) -> PathBuf {
@@ -143,7 +143,7 @@ impl Cluster {
     }
 
     /// Starts a member on its existing disk.
-    pub async fn revive(&mut self, ordinal: usize) {
+    pub async fn start_member(&mut self, ordinal: usize) {
         let (cluster, tune, hosts) = (self.name.clone(), self.tune, self.hosts());
         self.members[ordinal].start(cluster, tune, hosts).await;
     }
@@ -205,7 +205,7 @@ impl Cluster {
     /// Retries a membership change until it succeeds.
     pub async fn change(&self, group: GroupId, leader: usize, change: Change) {
         let handle = self.handle(leader);
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             let expected = self
                 .group(leader, group)
@@ -258,8 +258,8 @@ impl Member {
     async fn start(&mut self, cluster: String, tune: fn(&mut Options), hosts: PathBuf) {
         let (fs, gauges) = CountingFs::new(RealFs::open(&self.dir).unwrap());
         let disk: Disk = Arc::new(fs);
-        let drawn = MemberId(fastrand::u64(1..));
-        let identity = open_identity(&disk, &cluster, &self.owner, drawn, &[]).unwrap();
+        let new_id = MemberId(fastrand::u64(1..));
+        let identity = open_identity(&disk, &cluster, &self.owner, new_id, &[]).unwrap();
         if identity.fresh {
             self.store = MapStore::default();
         }
@@ -323,11 +323,11 @@ impl Live {
 
     /// Puts until it is acknowledged; puts may be repeated.
     pub async fn put(&self, group: GroupId, key: &str, value: &str) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             match self.try_put(group, key, value).await {
                 Reply::Outcome {
-                    outcome: Outcome::Answer(_),
+                    outcome: Outcome::Response(_),
                     ..
                 } => return,
                 Reply::Refused(Refused::NoLeader { .. } | Refused::Busy(_)) | Reply::Unknown => {}
@@ -340,7 +340,7 @@ impl Live {
 
     /// A linearizable read from this member's own state.
     pub async fn get(&self, group: GroupId, key: &str) -> Option<String> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while self.handle.request(group, Request::Read).await != Reply::Ready {
             assert!(Instant::now() < until, "{key} could not be read in time");
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -355,13 +355,13 @@ impl Live {
 }
 
 /// Polls until the closure returns a value.
-pub async fn eventually<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let until = Instant::now() + PATIENCE;
+pub async fn eventually<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+    let until = Instant::now() + TIMEOUT;
     loop {
-        if let Some(answer) = ask() {
+        if let Some(answer) = poll() {
             return answer;
         }
-        assert!(Instant::now() < until, "{what}: not within {PATIENCE:?}");
+        assert!(Instant::now() < until, "{what}: not within {TIMEOUT:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use quorate_store::{File, FileSystem, RealFs};
 
 #[derive(Default)]
-pub struct Gauges {
+pub struct DiskControls {
     pub log_syncs: AtomicU64,
     pub fail_syncs: AtomicBool,
     /// Syncs do not return while this is true.
@@ -18,12 +18,12 @@ pub struct Gauges {
 
 pub struct CountingFs {
     inner: RealFs,
-    gauges: Arc<Gauges>,
+    gauges: Arc<DiskControls>,
 }
 
 impl CountingFs {
-    pub fn new(inner: RealFs) -> (Self, Arc<Gauges>) {
-        let gauges = Arc::new(Gauges::default());
+    pub fn new(inner: RealFs) -> (Self, Arc<DiskControls>) {
+        let gauges = Arc::new(DiskControls::default());
         (
             Self {
                 inner,
@@ -93,7 +93,7 @@ impl FileSystem for CountingFs {
 
 struct CountingFile {
     inner: Box<dyn File>,
-    gauges: Arc<Gauges>,
+    gauges: Arc<DiskControls>,
 }
 
 impl File for CountingFile {

@@ -42,7 +42,7 @@ async fn a_group_grows_serves_anywhere_and_survives_a_restart() {
     cluster.live(other).put(GROUP, "while away", "2").await;
 
     let id_before = cluster.status(other).contacts.len();
-    cluster.revive(leader).await;
+    cluster.start_member(leader).await;
     assert_eq!(id_before, 3);
     assert_eq!(
         cluster
@@ -64,7 +64,7 @@ async fn a_group_grows_serves_anywhere_and_survives_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_leaves_hands_over_first() {
+async fn leader_transfers_before_shutdown() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.form(GROUP).await;
     let leader = cluster.leader(GROUP).await;
@@ -121,7 +121,7 @@ async fn many_writers_share_fsyncs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn more_than_may_wait_is_refused() {
+async fn requests_beyond_the_pending_limit_are_refused() {
     let cluster = Cluster::start(1, |options| options.core.max_pending_bytes = 1000).await;
     cluster.form(GROUP).await;
     let live = cluster.live(0);
@@ -141,7 +141,7 @@ async fn a_full_disk_refuses_writes_and_nothing_else_until_space_returns() {
     let live = cluster.live(0);
     live.put(GROUP, "k", "1").await;
     live.gauges.full.store(true, Ordering::Relaxed);
-    let until = Instant::now() + crate::cluster::PATIENCE;
+    let until = Instant::now() + crate::cluster::TIMEOUT;
     while live.try_put(GROUP, "k", "2").await != Reply::Refused(Refused::ReadOnly) {
         assert!(Instant::now() < until);
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -175,7 +175,7 @@ async fn a_failed_fsync_ends_the_groups_and_acknowledges_nothing() {
         fatal.to_string().contains("the test's disk fails"),
         "{fatal}"
     );
-    cluster.revive(0).await;
+    cluster.start_member(0).await;
     assert!(cluster.live(0).get(GROUP, "k").await.is_some());
 }
 

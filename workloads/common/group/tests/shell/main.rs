@@ -2,10 +2,10 @@
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
+mod degradation;
 mod disk;
-mod fitness;
+mod identities;
 mod lifecycle;
 mod many_groups;
-mod strangers;
 mod traces;
 mod versions;

@@ -8,7 +8,7 @@ use quorate_group_core::Request;
 use quorate_wire::Role;
 use tokio::task::JoinSet;
 
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, TIMEOUT};
 
 const GROUPS: u64 = 200;
 
@@ -31,7 +31,7 @@ async fn two_hundred_groups_share_connections_and_fsyncs() {
     // Each member leads a third of the groups, so that every pair exchanges messages.
     each_group(&cluster, |cluster, group| async move {
         let to = cluster.live(home(group)).id;
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while cluster
             .group(home(group), group)
             .is_none_or(|status| status.role != Role::Leader)

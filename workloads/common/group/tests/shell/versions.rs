@@ -5,12 +5,12 @@ use quorate_group_core::{Refused, Reply, Request, undecodable};
 use quorate_raft::Change;
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, GROUP, PATIENCE};
+use crate::cluster::{Cluster, GROUP, TIMEOUT};
 
 /// Waits until the member ends with [`Fatal::Unsupported`], and returns the message.
 async fn unsupported(cluster: &mut Cluster, ordinal: usize) -> String {
     let mut live = cluster.members[ordinal].live.take().unwrap();
-    let ended = timeout(PATIENCE, live.running.wait()).await;
+    let ended = timeout(TIMEOUT, live.running.wait()).await;
     let fatal = ended.unwrap().unwrap_err();
     assert!(matches!(fatal, Fatal::Unsupported(_)), "{fatal}");
     fatal.to_string()
@@ -21,7 +21,7 @@ async fn mixed_group(old: usize) -> Cluster {
     let mut cluster = Cluster::start(2, |_| {}).await;
     cluster.stop(old).await;
     cluster.members[old].machine.is_old = true;
-    cluster.revive(old).await;
+    cluster.start_member(old).await;
     let incarnation = cluster.live(0).id;
     let bootstrap = Request::Bootstrap { incarnation };
     assert_eq!(
@@ -51,11 +51,11 @@ async fn an_undecodable_command_ends_the_member_and_a_newer_version_opens_its_da
     );
     assert_eq!(unsupported(&mut cluster, 1).await, expected);
     // A restart does not get past the entry.
-    cluster.revive(1).await;
+    cluster.start_member(1).await;
     assert_eq!(unsupported(&mut cluster, 1).await, expected);
 
     cluster.members[1].machine.is_old = false;
-    cluster.revive(1).await;
+    cluster.start_member(1).await;
     assert_eq!(cluster.live(1).id, id);
     for key in ["before", "new", "after"] {
         assert_eq!(cluster.live(1).get(GROUP, key).await.as_deref(), Some("1"));
@@ -92,7 +92,7 @@ async fn a_plain_write_waits_for_the_level_that_the_machine_requires() {
     );
     let raised = live
         .handle
-        .request(GROUP, Request::Raise { level: 2 })
+        .request(GROUP, Request::RaiseLevel { level: 2 })
         .await;
     assert!(matches!(raised, Reply::Outcome { .. }), "{raised:?}");
     live.put(GROUP, "gated", "1").await;

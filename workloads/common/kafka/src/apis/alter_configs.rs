@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::NewSetting;
+use super::ConfigEntry;
 use crate::error::ErrorCode;
 use crate::frame::Request;
 
@@ -10,38 +10,38 @@ impl Request for AlterConfigsRequest {
     const KEY: i16 = 33;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const FLEXIBLE: i16 = 2;
-    type Answer = AlterConfigsAnswer;
+    type Response = AlterConfigsResponse;
 }
 
 crate::message! {
     /// Sets these configs and resets all others to their defaults.
     struct AlterConfigsRequest {
         /// The config resources.
-        resources: Vec<ReplacedResource>,
+        resources: Vec<AlterConfigsResource>,
         /// Validate the request without applying it.
-        only_validates: bool,
+        validate_only: bool,
     }
 
     /// A config resource: a topic or a broker.
-    struct ReplacedResource {
+    struct AlterConfigsResource {
         /// The resource type: topic or broker.
         kind: i8,
         /// The name.
         name: String,
         /// The configs.
-        settings: Vec<NewSetting>,
+        settings: Vec<ConfigEntry>,
     }
 
     /// The response to AlterConfigs and IncrementalAlterConfigs.
-    struct AlterConfigsAnswer {
+    struct AlterConfigsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The config resources.
-        resources: Vec<AlteredResource>,
+        resources: Vec<AlterConfigsResourceResponse>,
     }
 
     /// The result for one resource.
-    struct AlteredResource {
+    struct AlterConfigsResourceResponse {
         /// The error code.
         error: ErrorCode,
         /// The error message.

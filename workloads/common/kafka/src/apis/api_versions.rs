@@ -12,8 +12,8 @@ impl Request for ApiVersionsRequest {
     const KEY: i16 = 18;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const FLEXIBLE: i16 = 3;
-    const IS_ANSWERED_PLAINLY: bool = true;
-    type Answer = ApiVersionsAnswer;
+    const HAS_V0_RESPONSE_HEADER: bool = true;
+    type Response = ApiVersionsResponse;
 }
 
 crate::message! {
@@ -26,7 +26,7 @@ crate::message! {
     }
 
     /// The supported APIs.
-    struct ApiVersionsAnswer {
+    struct ApiVersionsResponse {
         /// The error code.
         error: ErrorCode,
         /// All APIs.
@@ -40,8 +40,8 @@ crate::message! {
         /// The API key.
         key: i16,
         /// The minimum version.
-        oldest: i16,
+        min_version: i16,
         /// The maximum version.
-        newest: i16,
+        max_version: i16,
     }
 }

@@ -9,46 +9,46 @@ impl Request for CreatePartitionsRequest {
     const KEY: i16 = 37;
     const VERSIONS: RangeInclusive<i16> = 0..=3;
     const FLEXIBLE: i16 = 2;
-    type Answer = CreatePartitionsAnswer;
+    type Response = CreatePartitionsResponse;
 }
 
 crate::message! {
     /// Adds partitions to topics.
     struct CreatePartitionsRequest {
         /// The topics.
-        topics: Vec<GrowingTopic>,
+        topics: Vec<CreatePartitionsTopic>,
         /// The request timeout in milliseconds.
         timeout_ms: i32,
         /// Validate the request without applying it.
-        only_validates: bool,
+        validate_only: bool,
     }
 
     /// A topic.
-    struct GrowingTopic {
+    struct CreatePartitionsTopic {
         /// The name.
         name: String,
         /// The new total partition count.
         partitions: i32,
         /// Manual replica assignments for the new partitions.
-        assignments: Option<Vec<GrowingAssignment>>,
+        assignments: Option<Vec<CreatePartitionsAssignment>>,
     }
 
     /// The replica assignment of a new partition.
-    struct GrowingAssignment {
+    struct CreatePartitionsAssignment {
         /// The brokers.
         brokers: Vec<i32>,
     }
 
     /// The results per topic.
-    struct CreatePartitionsAnswer {
+    struct CreatePartitionsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
-        topics: Vec<GrownTopic>,
+        topics: Vec<CreatePartitionsTopicResult>,
     }
 
     /// The result for one topic.
-    struct GrownTopic {
+    struct CreatePartitionsTopicResult {
         /// The name.
         name: String,
         /// The error code.

@@ -9,7 +9,7 @@ impl Request for CreateTopicsRequest {
     const KEY: i16 = 19;
     const VERSIONS: RangeInclusive<i16> = 2..=7;
     const FLEXIBLE: i16 = 5;
-    type Answer = CreateTopicsAnswer;
+    type Response = CreateTopicsResponse;
 }
 
 crate::message! {
@@ -20,7 +20,7 @@ crate::message! {
         /// The request timeout in milliseconds.
         timeout_ms: i32,
         /// Validate the request without applying it.
-        only_validates: bool,
+        validate_only: bool,
     }
 
     /// A topic to create.
@@ -34,7 +34,7 @@ crate::message! {
         /// Manual replica assignments.
         assignments: Vec<NewAssignment>,
         /// The configs.
-        settings: Vec<NewSetting>,
+        settings: Vec<ConfigEntry>,
     }
 
     /// The replica assignment of a partition.
@@ -46,7 +46,7 @@ crate::message! {
     }
 
     /// A config entry.
-    struct NewSetting {
+    struct ConfigEntry {
         /// The name.
         name: String,
         /// The value; `None` means the default.
@@ -54,7 +54,7 @@ crate::message! {
     }
 
     /// The results per topic.
-    struct CreateTopicsAnswer {
+    struct CreateTopicsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
@@ -76,11 +76,11 @@ crate::message! {
         /// The replication factor.
         replicas: i16 [5..] = -1,
         /// The effective configs; `None` if not reported.
-        settings: Option<Vec<CreatedSetting>> [5..],
+        settings: Option<Vec<CreatedTopicConfig>> [5..],
     }
 
     /// An effective config of a created topic.
-    struct CreatedSetting {
+    struct CreatedTopicConfig {
         /// The name.
         name: String,
         /// The value.

@@ -9,7 +9,7 @@ impl Request for DeleteGroupsRequest {
     const KEY: i16 = 42;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const FLEXIBLE: i16 = 2;
-    type Answer = DeleteGroupsAnswer;
+    type Response = DeleteGroupsResponse;
 }
 
 crate::message! {
@@ -20,7 +20,7 @@ crate::message! {
     }
 
     /// The results per group.
-    struct DeleteGroupsAnswer {
+    struct DeleteGroupsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The groups.

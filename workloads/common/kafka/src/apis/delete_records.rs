@@ -9,28 +9,28 @@ impl Request for DeleteRecordsRequest {
     const KEY: i16 = 21;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const FLEXIBLE: i16 = 2;
-    type Answer = DeleteRecordsAnswer;
+    type Response = DeleteRecordsResponse;
 }
 
 crate::message! {
     /// Deletes the records before an offset.
     struct DeleteRecordsRequest {
         /// The topics.
-        topics: Vec<CutTopic>,
+        topics: Vec<DeleteRecordsTopic>,
         /// The request timeout in milliseconds.
         timeout_ms: i32,
     }
 
     /// Partitions of a topic.
-    struct CutTopic {
+    struct DeleteRecordsTopic {
         /// The name.
         name: String,
         /// The partitions.
-        partitions: Vec<CutPartition>,
+        partitions: Vec<DeleteRecordsPartition>,
     }
 
     /// A partition.
-    struct CutPartition {
+    struct DeleteRecordsPartition {
         /// The partition index.
         index: i32,
         /// The new log start offset, or -1 for the high watermark.
@@ -38,27 +38,27 @@ crate::message! {
     }
 
     /// The results per topic.
-    struct DeleteRecordsAnswer {
+    struct DeleteRecordsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
-        topics: Vec<ShortenedTopic>,
+        topics: Vec<DeleteRecordsTopicResult>,
     }
 
     /// Partitions of a topic.
-    struct ShortenedTopic {
+    struct DeleteRecordsTopicResult {
         /// The name.
         name: String,
         /// The partitions.
-        partitions: Vec<ShortenedPartition>,
+        partitions: Vec<DeleteRecordsPartitionResult>,
     }
 
     /// The result for one partition.
-    struct ShortenedPartition {
+    struct DeleteRecordsPartitionResult {
         /// The partition index.
         index: i32,
         /// The low watermark: the smallest log start offset in the ISR, or -1.
-        start: i64 = -1,
+        low_watermark: i64 = -1,
         /// The error code.
         error: ErrorCode,
     }

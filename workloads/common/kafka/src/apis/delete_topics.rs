@@ -9,7 +9,7 @@ impl Request for DeleteTopicsRequest {
     const KEY: i16 = 20;
     const VERSIONS: RangeInclusive<i16> = 1..=6;
     const FLEXIBLE: i16 = 4;
-    type Answer = DeleteTopicsAnswer;
+    type Response = DeleteTopicsResponse;
 }
 
 crate::message! {
@@ -32,7 +32,7 @@ crate::message! {
     }
 
     /// The results per topic.
-    struct DeleteTopicsAnswer {
+    struct DeleteTopicsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.

@@ -9,22 +9,22 @@ impl Request for DescribeClusterRequest {
     const KEY: i16 = 60;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const FLEXIBLE: i16 = 0;
-    type Answer = DescribeClusterAnswer;
+    type Response = DescribeClusterResponse;
 }
 
 crate::message! {
     /// Asks for the brokers of the cluster.
     struct DescribeClusterRequest {
         /// Whether to include the authorized operations.
-        wants_rights: bool,
+        include_authorized_operations: bool,
         /// Brokers (1), or controllers.
         endpoint: i8 [1..] = 1,
         /// Whether to include fenced brokers.
-        wants_fenced: bool [2..],
+        include_fenced: bool [2..],
     }
 
     /// The cluster description.
-    struct DescribeClusterAnswer {
+    struct DescribeClusterResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The error code.
@@ -40,7 +40,7 @@ crate::message! {
         /// The brokers.
         brokers: Vec<ClusterBroker>,
         /// The authorized operations; `i32::MIN` if not reported.
-        rights: i32 = i32::MIN,
+        authorized_operations: i32 = i32::MIN,
     }
 
     /// A broker.

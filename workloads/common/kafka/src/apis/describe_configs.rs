@@ -9,22 +9,22 @@ impl Request for DescribeConfigsRequest {
     const KEY: i16 = 32;
     const VERSIONS: RangeInclusive<i16> = 1..=4;
     const FLEXIBLE: i16 = 4;
-    type Answer = DescribeConfigsAnswer;
+    type Response = DescribeConfigsResponse;
 }
 
 crate::message! {
     /// Asks for the configs of resources.
     struct DescribeConfigsRequest {
         /// The config resources.
-        resources: Vec<AskedResource>,
+        resources: Vec<DescribeConfigsResource>,
         /// Whether to include synonyms: the values that each config overrides.
-        wants_synonyms: bool,
+        include_synonyms: bool,
         /// Whether to include documentation.
-        wants_help: bool [3..],
+        include_documentation: bool [3..],
     }
 
     /// A config resource: a topic or a broker.
-    struct AskedResource {
+    struct DescribeConfigsResource {
         /// The resource type: see [`ResourceKind`].
         kind: i8,
         /// The name.
@@ -34,7 +34,7 @@ crate::message! {
     }
 
     /// The configs per resource.
-    struct DescribeConfigsAnswer {
+    struct DescribeConfigsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The config resources.
@@ -52,11 +52,11 @@ crate::message! {
         /// The name.
         name: String,
         /// The effective configs.
-        settings: Vec<DescribedSetting>,
+        settings: Vec<DescribedConfig>,
     }
 
     /// A config entry.
-    struct DescribedSetting {
+    struct DescribedConfig {
         /// The name.
         name: String,
         /// The value.
@@ -68,7 +68,7 @@ crate::message! {
         /// Whether the value is sensitive.
         is_sensitive: bool,
         /// All values for this config, highest precedence first.
-        synonyms: Vec<SettingSynonym>,
+        synonyms: Vec<ConfigSynonym>,
         /// The config type: see [`ConfigType`].
         value_kind: i8 [3..],
         /// The documentation.
@@ -76,7 +76,7 @@ crate::message! {
     }
 
     /// The value of a config at one source.
-    struct SettingSynonym {
+    struct ConfigSynonym {
         /// The config name at that source.
         name: String,
         /// The value at that source.
@@ -97,9 +97,9 @@ impl ResourceKind {
 }
 
 /// Config sources.
-pub struct Source;
+pub struct ConfigSource;
 
-impl Source {
+impl ConfigSource {
     /// A dynamic topic config.
     pub const TOPIC: i8 = 1;
     /// A static broker config.
@@ -109,9 +109,9 @@ impl Source {
 }
 
 /// Config value types.
-pub struct ValueKind;
+pub struct ConfigType;
 
-impl ValueKind {
+impl ConfigType {
     /// A string.
     pub const TEXT: i8 = 2;
     /// A long.

@@ -11,7 +11,7 @@ impl Request for DescribeGroupsRequest {
     const KEY: i16 = 15;
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const FLEXIBLE: i16 = 5;
-    type Answer = DescribeGroupsAnswer;
+    type Response = DescribeGroupsResponse;
 }
 
 crate::message! {
@@ -20,11 +20,11 @@ crate::message! {
         /// The group ids.
         groups: Vec<String>,
         /// Whether to include the authorized operations.
-        wants_rights: bool [3..],
+        include_authorized_operations: bool [3..],
     }
 
     /// The group descriptions.
-    struct DescribeGroupsAnswer {
+    struct DescribeGroupsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
         /// The groups.
@@ -46,7 +46,7 @@ crate::message! {
         /// The members.
         members: Vec<DescribedMember>,
         /// The authorized operations; `i32::MIN` if not reported.
-        rights: i32 [3..] = i32::MIN,
+        authorized_operations: i32 [3..] = i32::MIN,
     }
 
     /// A member.
@@ -62,6 +62,6 @@ crate::message! {
         /// The subscription that it sent in JoinGroup.
         metadata: Bytes,
         /// The member's assignment.
-        part: Bytes,
+        assignment: Bytes,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::OffsetTopic;
+use super::TopicPartitions;
 use crate::error::ErrorCode;
 use crate::frame::Request;
 
@@ -10,18 +10,18 @@ impl Request for DescribeLogDirsRequest {
     const KEY: i16 = 35;
     const VERSIONS: RangeInclusive<i16> = 1..=4;
     const FLEXIBLE: i16 = 2;
-    type Answer = DescribeLogDirsAnswer;
+    type Response = DescribeLogDirsResponse;
 }
 
 crate::message! {
     /// Asks for the sizes of replicas.
     struct DescribeLogDirsRequest {
         /// The partitions; `None` means all.
-        topics: Option<Vec<OffsetTopic>>,
+        topics: Option<Vec<TopicPartitions>>,
     }
 
     /// The log directories.
-    struct DescribeLogDirsAnswer {
+    struct DescribeLogDirsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The error code.
@@ -37,7 +37,7 @@ crate::message! {
         /// Its path.
         path: String,
         /// The topics.
-        topics: Vec<KeptTopic>,
+        topics: Vec<LogDirTopic>,
         /// The volume size in bytes, or -1.
         total_bytes: i64 [4..] = -1,
         /// The free bytes, or -1.
@@ -45,15 +45,15 @@ crate::message! {
     }
 
     /// Partitions of a topic.
-    struct KeptTopic {
+    struct LogDirTopic {
         /// The name.
         name: String,
         /// The partitions.
-        partitions: Vec<KeptPartition>,
+        partitions: Vec<LogDirPartition>,
     }
 
     /// A partition.
-    struct KeptPartition {
+    struct LogDirPartition {
         /// The partition index.
         index: i32,
         /// The log size in bytes.

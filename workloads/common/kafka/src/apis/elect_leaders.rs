@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::OffsetTopic;
+use super::TopicPartitions;
 use crate::error::ErrorCode;
 use crate::frame::Request;
 
@@ -10,7 +10,7 @@ impl Request for ElectLeadersRequest {
     const KEY: i16 = 43;
     const VERSIONS: RangeInclusive<i16> = 0..=2;
     const FLEXIBLE: i16 = 2;
-    type Answer = ElectLeadersAnswer;
+    type Response = ElectLeadersResponse;
 }
 
 impl ElectLeadersRequest {
@@ -26,13 +26,13 @@ crate::message! {
         /// The election type: preferred or unclean.
         kind: i8 [1..],
         /// The partitions; `None` means all.
-        topics: Option<Vec<OffsetTopic>>,
+        topics: Option<Vec<TopicPartitions>>,
         /// The request timeout in milliseconds.
         timeout_ms: i32,
     }
 
     /// The results per topic.
-    struct ElectLeadersAnswer {
+    struct ElectLeadersResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The top-level error code.

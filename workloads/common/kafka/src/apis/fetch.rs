@@ -13,7 +13,7 @@ impl Request for FetchRequest {
     const KEY: i16 = 1;
     const VERSIONS: RangeInclusive<i16> = 4..=15;
     const FLEXIBLE: i16 = 12;
-    type Answer = FetchAnswer;
+    type Response = FetchResponse;
 }
 
 crate::message! {
@@ -78,7 +78,7 @@ crate::message! {
     }
 
     /// The fetched records.
-    struct FetchAnswer {
+    struct FetchResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The top-level error code.

@@ -9,7 +9,7 @@ impl Request for FindCoordinatorRequest {
     const KEY: i16 = 10;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const FLEXIBLE: i16 = 3;
-    type Answer = FindCoordinatorAnswer;
+    type Response = FindCoordinatorResponse;
 }
 
 impl FindCoordinatorRequest {
@@ -29,7 +29,7 @@ crate::message! {
     }
 
     /// The coordinators.
-    struct FindCoordinatorAnswer {
+    struct FindCoordinatorResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
         /// The error code.

@@ -9,7 +9,7 @@ impl Request for HeartbeatRequest {
     const KEY: i16 = 12;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const FLEXIBLE: i16 = 4;
-    type Answer = HeartbeatAnswer;
+    type Response = HeartbeatResponse;
 }
 
 crate::message! {
@@ -26,7 +26,7 @@ crate::message! {
     }
 
     /// The result of a heartbeat.
-    struct HeartbeatAnswer {
+    struct HeartbeatResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
         /// The error code, such as `REBALANCE_IN_PROGRESS` when the member must rejoin.

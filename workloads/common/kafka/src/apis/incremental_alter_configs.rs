@@ -2,17 +2,17 @@
 
 use std::ops::RangeInclusive;
 
-use super::AlterConfigsAnswer;
+use super::AlterConfigsResponse;
 use crate::frame::Request;
 
 impl Request for IncrementalAlterConfigsRequest {
     const KEY: i16 = 44;
     const VERSIONS: RangeInclusive<i16> = 0..=1;
     const FLEXIBLE: i16 = 1;
-    type Answer = AlterConfigsAnswer;
+    type Response = AlterConfigsResponse;
 }
 
-impl ChangedSetting {
+impl AlterConfigOp {
     /// Sets the value.
     pub const SET: i8 = 0;
     /// Resets the config to its default.
@@ -25,27 +25,27 @@ crate::message! {
     /// Changes the named configs and keeps the others.
     struct IncrementalAlterConfigsRequest {
         /// The config resources.
-        resources: Vec<ChangedResource>,
+        resources: Vec<IncrementalAlterResource>,
         /// Validate the request without applying it.
-        only_validates: bool,
+        validate_only: bool,
     }
 
     /// A config resource: a topic or a broker.
-    struct ChangedResource {
+    struct IncrementalAlterResource {
         /// The resource type: topic or broker.
         kind: i8,
         /// The name.
         name: String,
         /// The config changes.
-        settings: Vec<ChangedSetting>,
+        settings: Vec<AlterConfigOp>,
     }
 
     /// A change to one config.
-    struct ChangedSetting {
+    struct AlterConfigOp {
         /// The name.
         name: String,
         /// The operation.
-        how: i8,
+        operation: i8,
         /// The operand.
         value: Option<String>,
     }

@@ -9,7 +9,7 @@ impl Request for InitProducerIdRequest {
     const KEY: i16 = 22;
     const VERSIONS: RangeInclusive<i16> = 0..=4;
     const FLEXIBLE: i16 = 2;
-    type Answer = InitProducerIdAnswer;
+    type Response = InitProducerIdResponse;
 }
 
 crate::message! {
@@ -26,7 +26,7 @@ crate::message! {
     }
 
     /// The allocated producer id.
-    struct InitProducerIdAnswer {
+    struct InitProducerIdResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The error code.

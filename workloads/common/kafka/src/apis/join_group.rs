@@ -11,7 +11,7 @@ impl Request for JoinGroupRequest {
     const KEY: i16 = 11;
     const VERSIONS: RangeInclusive<i16> = 0..=9;
     const FLEXIBLE: i16 = 6;
-    type Answer = JoinGroupAnswer;
+    type Response = JoinGroupResponse;
 }
 
 crate::message! {
@@ -28,7 +28,7 @@ crate::message! {
         /// `group.instance.id`. A static member keeps its assignment across restarts.
         instance: Option<String> [5..],
         /// The protocol type, such as `consumer`.
-        kind: String,
+        protocol_type: String,
         /// The supported assignors, in order of preference.
         protocols: Vec<JoinProtocol>,
         /// Why the member joins, for logs.
@@ -44,7 +44,7 @@ crate::message! {
     }
 
     /// The new generation of the group.
-    struct JoinGroupAnswer {
+    struct JoinGroupResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [2..],
         /// The error code.
@@ -52,7 +52,7 @@ crate::message! {
         /// The generation id.
         generation: i32 = -1,
         /// The protocol type.
-        kind: Option<String> [7..],
+        protocol_type: Option<String> [7..],
         /// The selected assignor, which all members support.
         protocol: Option<String>,
         /// The member id of the group leader, which computes the assignment.

@@ -9,7 +9,7 @@ impl Request for LeaveGroupRequest {
     const KEY: i16 = 13;
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const FLEXIBLE: i16 = 4;
-    type Answer = LeaveGroupAnswer;
+    type Response = LeaveGroupResponse;
 }
 
 crate::message! {
@@ -34,7 +34,7 @@ crate::message! {
     }
 
     /// The results per member.
-    struct LeaveGroupAnswer {
+    struct LeaveGroupResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
         /// The top-level error code.

@@ -9,7 +9,7 @@ impl Request for ListGroupsRequest {
     const KEY: i16 = 16;
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const FLEXIBLE: i16 = 3;
-    type Answer = ListGroupsAnswer;
+    type Response = ListGroupsResponse;
 }
 
 crate::message! {
@@ -18,11 +18,11 @@ crate::message! {
         /// Filter by group state; empty means all.
         states: Vec<String> [4..],
         /// Filter by group type; empty means all.
-        flavours: Vec<String> [5..],
+        types: Vec<String> [5..],
     }
 
     /// The groups of this coordinator.
-    struct ListGroupsAnswer {
+    struct ListGroupsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
         /// The error code. If it is set, the list may be incomplete.
@@ -40,6 +40,6 @@ crate::message! {
         /// The group state.
         state: String [4..],
         /// The group type: `classic`.
-        flavour: String [5..],
+        group_type: String [5..],
     }
 }

@@ -9,7 +9,7 @@ impl Request for ListOffsetsRequest {
     const KEY: i16 = 2;
     const VERSIONS: RangeInclusive<i16> = 1..=8;
     const FLEXIBLE: i16 = 6;
-    type Answer = ListOffsetsAnswer;
+    type Response = ListOffsetsResponse;
 }
 
 impl ListOffsetsPartition {
@@ -18,7 +18,7 @@ impl ListOffsetsPartition {
     /// Special timestamp: the log start offset.
     pub const EARLIEST: i64 = -2;
     /// Special timestamp: the record with the largest timestamp (KIP-734).
-    pub const NEWEST: i64 = -3;
+    pub const MAX_TIMESTAMP: i64 = -3;
     /// Special timestamp: the local log start offset (KIP-405).
     pub const EARLIEST_LOCAL: i64 = -4;
 }
@@ -53,7 +53,7 @@ crate::message! {
     }
 
     /// The offsets found.
-    struct ListOffsetsAnswer {
+    struct ListOffsetsResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [2..],
         /// The topics.

@@ -6,13 +6,13 @@ use crate::error::ErrorCode;
 use crate::frame::Request;
 
 /// The value of authorized operations that were not requested.
-const NOT_ASKED: i32 = i32::MIN;
+const OPERATIONS_OMITTED: i32 = i32::MIN;
 
 impl Request for MetadataRequest {
     const KEY: i16 = 3;
     const VERSIONS: RangeInclusive<i16> = 0..=12;
     const FLEXIBLE: i16 = 9;
-    type Answer = MetadataAnswer;
+    type Response = MetadataResponse;
 }
 
 impl MetadataRequestTopic {
@@ -32,11 +32,11 @@ crate::message! {
         /// The topics. `None` means all, and so does an empty list in version 0.
         topics: Option<Vec<MetadataRequestTopic>>,
         /// Whether missing topics may be auto-created.
-        creates: bool [4..] = true,
+        allow_auto_topic_creation: bool [4..] = true,
         /// Whether to include the cluster's authorized operations.
-        with_cluster_rights: bool [8..=10],
+        include_cluster_operations: bool [8..=10],
         /// Whether to include each topic's authorized operations.
-        with_topic_rights: bool [8..],
+        include_topic_operations: bool [8..],
     }
 
     /// A requested topic.
@@ -48,7 +48,7 @@ crate::message! {
     }
 
     /// The cluster metadata.
-    struct MetadataAnswer {
+    struct MetadataResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [3..],
         /// The live brokers.
@@ -60,7 +60,7 @@ crate::message! {
         /// The topics.
         topics: Vec<MetadataTopic>,
         /// The cluster's authorized operations, as a bit field.
-        rights: i32 [8..=10] = NOT_ASKED,
+        authorized_operations: i32 [8..=10] = OPERATIONS_OMITTED,
     }
 
     /// A broker.
@@ -88,7 +88,7 @@ crate::message! {
         /// The partitions.
         partitions: Vec<MetadataPartition>,
         /// The topic's authorized operations, as a bit field.
-        rights: i32 [8..] = NOT_ASKED,
+        authorized_operations: i32 [8..] = OPERATIONS_OMITTED,
     }
 
     /// A partition.
@@ -104,7 +104,7 @@ crate::message! {
         /// The assigned replicas.
         replicas: Vec<i32>,
         /// The in-sync replicas (ISR).
-        in_sync: Vec<i32>,
+        isr: Vec<i32>,
         /// The offline replicas.
         offline: Vec<i32> [5..],
     }

@@ -9,7 +9,7 @@ impl Request for OffsetCommitRequest {
     const KEY: i16 = 8;
     const VERSIONS: RangeInclusive<i16> = 2..=8;
     const FLEXIBLE: i16 = 8;
-    type Answer = OffsetCommitAnswer;
+    type Response = OffsetCommitResponse;
 }
 
 crate::message! {
@@ -50,7 +50,7 @@ crate::message! {
     }
 
     /// The results per topic.
-    struct OffsetCommitAnswer {
+    struct OffsetCommitResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [3..],
         /// The topics.

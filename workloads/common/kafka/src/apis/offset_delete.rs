@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::{CommittedTopic, OffsetTopic};
+use super::{CommittedTopic, TopicPartitions};
 use crate::error::ErrorCode;
 use crate::frame::Request;
 
@@ -10,7 +10,7 @@ impl Request for OffsetDeleteRequest {
     const KEY: i16 = 47;
     const VERSIONS: RangeInclusive<i16> = 0..=0;
     const FLEXIBLE: i16 = i16::MAX;
-    type Answer = OffsetDeleteAnswer;
+    type Response = OffsetDeleteResponse;
 }
 
 crate::message! {
@@ -19,11 +19,11 @@ crate::message! {
         /// The group id.
         group: String,
         /// The partitions.
-        topics: Vec<OffsetTopic>,
+        topics: Vec<TopicPartitions>,
     }
 
     /// The results per topic.
-    struct OffsetDeleteAnswer {
+    struct OffsetDeleteResponse {
         /// The top-level error code.
         error: ErrorCode,
         /// Quota throttle time in milliseconds.

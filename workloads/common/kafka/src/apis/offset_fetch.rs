@@ -9,7 +9,7 @@ impl Request for OffsetFetchRequest {
     const KEY: i16 = 9;
     const VERSIONS: RangeInclusive<i16> = 1..=8;
     const FLEXIBLE: i16 = 6;
-    type Answer = OffsetFetchAnswer;
+    type Response = OffsetFetchResponse;
 }
 
 crate::message! {
@@ -18,23 +18,23 @@ crate::message! {
         /// The group id.
         group: String [..=7],
         /// The partitions; `None` means all (from version 2).
-        topics: Option<Vec<OffsetTopic>> [..=7],
+        topics: Option<Vec<TopicPartitions>> [..=7],
         /// The groups of a batched request.
-        groups: Vec<OffsetGroup> [8..],
+        groups: Vec<OffsetFetchGroup> [8..],
         /// Whether to wait for open transactions.
         is_stable: bool [7..],
     }
 
     /// A requested group.
-    struct OffsetGroup {
+    struct OffsetFetchGroup {
         /// The group id.
         group: String,
         /// The partitions; `None` means all.
-        topics: Option<Vec<OffsetTopic>>,
+        topics: Option<Vec<TopicPartitions>>,
     }
 
     /// Partitions of a topic.
-    struct OffsetTopic {
+    struct TopicPartitions {
         /// The name.
         name: String,
         /// The partition indexes.
@@ -42,37 +42,37 @@ crate::message! {
     }
 
     /// The committed offsets.
-    struct OffsetFetchAnswer {
+    struct OffsetFetchResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [3..],
         /// The topics.
-        topics: Vec<FoundTopic> [..=7],
+        topics: Vec<OffsetFetchTopicResult> [..=7],
         /// The error code.
         error: ErrorCode [2..=7],
         /// The groups.
-        groups: Vec<FoundGroup> [8..],
+        groups: Vec<OffsetFetchGroupResult> [8..],
     }
 
     /// The committed offsets of one group.
-    struct FoundGroup {
+    struct OffsetFetchGroupResult {
         /// The group id.
         group: String,
         /// The topics.
-        topics: Vec<FoundTopic>,
+        topics: Vec<OffsetFetchTopicResult>,
         /// The error code.
         error: ErrorCode,
     }
 
     /// The committed offsets in a topic.
-    struct FoundTopic {
+    struct OffsetFetchTopicResult {
         /// The name.
         name: String,
         /// The partitions.
-        partitions: Vec<FoundPartition>,
+        partitions: Vec<OffsetFetchPartitionResult>,
     }
 
     /// The committed offset of a partition.
-    struct FoundPartition {
+    struct OffsetFetchPartitionResult {
         /// The partition index.
         index: i32,
         /// The next offset to consume, or -1 if none is committed.

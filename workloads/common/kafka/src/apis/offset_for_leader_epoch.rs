@@ -9,7 +9,7 @@ impl Request for OffsetForLeaderEpochRequest {
     const KEY: i16 = 23;
     const VERSIONS: RangeInclusive<i16> = 2..=4;
     const FLEXIBLE: i16 = 4;
-    type Answer = OffsetForLeaderEpochAnswer;
+    type Response = OffsetForLeaderEpochResponse;
 }
 
 crate::message! {
@@ -40,23 +40,23 @@ crate::message! {
     }
 
     /// The end offsets.
-    struct OffsetForLeaderEpochAnswer {
+    struct OffsetForLeaderEpochResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32,
         /// The topics.
-        topics: Vec<EndedTopic>,
+        topics: Vec<EpochEndTopic>,
     }
 
     /// The result for one topic.
-    struct EndedTopic {
+    struct EpochEndTopic {
         /// The name.
         name: String,
         /// The partitions.
-        partitions: Vec<EndedPartition>,
+        partitions: Vec<EpochEndOffset>,
     }
 
     /// The end offset of the largest epoch that is not greater than the requested one.
-    struct EndedPartition {
+    struct EpochEndOffset {
         /// The error code.
         error: ErrorCode,
         /// The partition index.

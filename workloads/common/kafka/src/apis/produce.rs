@@ -11,7 +11,7 @@ impl Request for ProduceRequest {
     const KEY: i16 = 0;
     const VERSIONS: RangeInclusive<i16> = 3..=9;
     const FLEXIBLE: i16 = 9;
-    type Answer = ProduceAnswer;
+    type Response = ProduceResponse;
 }
 
 crate::message! {
@@ -44,7 +44,7 @@ crate::message! {
     }
 
     /// The results per topic.
-    struct ProduceAnswer {
+    struct ProduceResponse {
         /// The topics.
         topics: Vec<ProducedTopic>,
         /// Quota throttle time in milliseconds.

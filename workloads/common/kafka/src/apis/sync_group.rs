@@ -11,7 +11,7 @@ impl Request for SyncGroupRequest {
     const KEY: i16 = 14;
     const VERSIONS: RangeInclusive<i16> = 0..=5;
     const FLEXIBLE: i16 = 4;
-    type Answer = SyncGroupAnswer;
+    type Response = SyncGroupResponse;
 }
 
 crate::message! {
@@ -26,7 +26,7 @@ crate::message! {
         /// `group.instance.id` of a static member.
         instance: Option<String> [3..],
         /// The protocol type.
-        kind: Option<String> [5..],
+        protocol_type: Option<String> [5..],
         /// The selected assignor.
         protocol: Option<String> [5..],
         /// The assignments of all members. Sent only by the leader.
@@ -38,20 +38,20 @@ crate::message! {
         /// The member id.
         member: String,
         /// The encoded assignment, opaque to the coordinator.
-        part: Bytes,
+        assignment: Bytes,
     }
 
     /// The member's assignment.
-    struct SyncGroupAnswer {
+    struct SyncGroupResponse {
         /// Quota throttle time in milliseconds.
         throttle_ms: i32 [1..],
         /// The error code.
         error: ErrorCode,
         /// The protocol type.
-        kind: Option<String> [5..],
+        protocol_type: Option<String> [5..],
         /// The selected assignor.
         protocol: Option<String> [5..],
         /// The encoded assignment.
-        part: Bytes,
+        assignment: Bytes,
     }
 }

@@ -5,13 +5,13 @@ use std::path::Path;
 
 use clap::Command;
 
-use super::{Faults, Names, settings};
+use super::{ConfigErrors, SettingNames, settings};
 
 /// Values by the setting's field name.
 pub(super) type Values = BTreeMap<String, String>;
 
 /// Reads a flat YAML map of scalars. A key without a value counts as not given.
-pub(super) fn read(path: &Path, command: &Command, faults: &mut Faults) -> Values {
+pub(super) fn read(path: &Path, command: &Command, faults: &mut ConfigErrors) -> Values {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) => {
@@ -36,7 +36,9 @@ pub(super) fn read(path: &Path, command: &Command, faults: &mut Faults) -> Value
         }
     };
     let ids: BTreeMap<String, &str> = settings(command)
-        .flat_map(|arg| super::ids(arg).map(|id| (Names::of(&id).key, arg.get_id().as_str())))
+        .flat_map(|arg| {
+            super::ids(arg).map(|id| (SettingNames::of(&id).key, arg.get_id().as_str()))
+        })
         .collect();
     let mut known = Values::new();
     for (key, value) in values {

@@ -7,7 +7,7 @@ use clap::builder::{OsStringValueParser, Resettable};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgAction, Command, FromArgMatches};
 
-use super::{ConfigError, Faults};
+use super::{ConfigError, ConfigErrors};
 
 /// What the command line holds.
 pub(super) enum Flags {
@@ -18,7 +18,11 @@ pub(super) enum Flags {
 }
 
 /// Reads the flags without parsing their values.
-pub(super) fn read(command: &Command, mut arguments: Vec<OsString>, faults: &mut Faults) -> Flags {
+pub(super) fn read(
+    command: &Command,
+    mut arguments: Vec<OsString>,
+    faults: &mut ConfigErrors,
+) -> Flags {
     let raw = bare(command).mut_args(|arg| match arg.get_action() {
         // A repeated flag must not hide other errors; `given` reports it.
         ArgAction::Set => arg
@@ -47,7 +51,7 @@ pub(super) fn read(command: &Command, mut arguments: Vec<OsString>, faults: &mut
                 .unwrap_or(error);
             return Flags::Print(full.render().to_string());
         }
-        faults.other(words(&error));
+        faults.other(one_line_message(&error));
         if !drop_unknown(&error, &mut arguments) {
             return Flags::Given(BTreeMap::new());
         }
@@ -60,12 +64,16 @@ pub(super) fn check(
     arg: &Arg,
     value: &OsStr,
     source: &str,
-    faults: &mut Faults,
+    faults: &mut ConfigErrors,
 ) -> bool {
     let id = arg.get_id().as_str();
-    let parsed = bare(command).try_get_matches_from(line(command, &[(id, value.to_owned())]));
+    let parsed =
+        bare(command).try_get_matches_from(command_line(command, &[(id, value.to_owned())]));
     if let Err(error) = &parsed {
-        faults.add(id, format_args!("{} (from the {source})", words(error)));
+        faults.add(
+            id,
+            format_args!("{} (from the {source})", one_line_message(error)),
+        );
     }
     parsed.is_ok()
 }
@@ -74,17 +82,17 @@ pub(super) fn check(
 pub(super) fn build<S: FromArgMatches>(
     command: &Command,
     values: &[(&str, OsString)],
-    faults: &mut Faults,
+    faults: &mut ConfigErrors,
 ) -> Result<S, ConfigError> {
     // Defaults come from clap here; the environment has been looked at already.
     let command = command.clone().mut_args(|arg| arg.env(Resettable::Reset));
     let built = command
         .clone()
-        .try_get_matches_from(line(&command, values))
+        .try_get_matches_from(command_line(&command, values))
         .and_then(|matches| S::from_arg_matches(&matches));
     built.map_err(|error| {
-        faults.other(words(&error));
-        ConfigError::new(words(&error))
+        faults.other(one_line_message(&error));
+        ConfigError::new(one_line_message(&error))
     })
 }
 
@@ -98,9 +106,9 @@ fn bare(command: &Command) -> Command {
 }
 
 /// A command line that gives these values.
-fn line(command: &Command, values: &[(&str, OsString)]) -> Vec<OsString> {
+fn command_line(command: &Command, values: &[(&str, OsString)]) -> Vec<OsString> {
     let flags = values.iter().map(|(id, value)| {
-        let mut flag = OsString::from(super::Names::of(id).flag);
+        let mut flag = OsString::from(super::SettingNames::of(id).flag);
         flag.push("=");
         flag.push(value);
         flag
@@ -113,7 +121,7 @@ fn line(command: &Command, values: &[(&str, OsString)]) -> Vec<OsString> {
 fn given(
     command: &Command,
     matches: &clap::ArgMatches,
-    faults: &mut Faults,
+    faults: &mut ConfigErrors,
 ) -> BTreeMap<String, OsString> {
     let mut given = BTreeMap::new();
     for arg in command.get_arguments() {
@@ -160,7 +168,7 @@ fn drop_unknown(error: &clap::Error, arguments: &mut Vec<OsString>) -> bool {
 }
 
 /// clap's message in one line, without its usage lines.
-fn words(error: &clap::Error) -> String {
+fn one_line_message(error: &clap::Error) -> String {
     let text = error.render().to_string();
     let lines = text.lines().take_while(|line| {
         !line.starts_with("Usage:") && !line.starts_with("For more information")

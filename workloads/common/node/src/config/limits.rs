@@ -2,14 +2,14 @@
 
 use quorate_wire::{Limit, Relation};
 
-use super::{Faults, Settings};
+use super::{ConfigErrors, Settings};
 
 /// Reports each setting that is out of range, and each violated relation between two settings.
 pub fn check_limits(
     settings: &impl Settings,
     limits: &[Limit],
     relations: &[Relation],
-    faults: &mut Faults,
+    faults: &mut ConfigErrors,
 ) {
     let given = serde_json::to_value(settings).unwrap_or_default();
     let number = |limit: &Limit| given[limit.key()].as_u64();

@@ -2,22 +2,22 @@
 
 use std::net::IpAddr;
 
-use super::Faults;
-use crate::address::{bind_address_fault, name_fault};
+use super::ConfigErrors;
+use crate::address::{bind_address_error, name_error};
 
 /// Reports invalid names, an unusable bind address, and ports that are 0 or used twice.
 pub fn check_member(
     (cluster, name): (&str, &str),
     bind_address: IpAddr,
     ports: &[(&str, u16)],
-    faults: &mut Faults,
+    faults: &mut ConfigErrors,
 ) {
     for (id, text) in [("cluster", cluster), ("name", name)] {
-        if let Some(fault) = name_fault(text) {
+        if let Some(fault) = name_error(text) {
             faults.add(id, fault);
         }
     }
-    if let Some(fault) = bind_address_fault(bind_address) {
+    if let Some(fault) = bind_address_error(bind_address) {
         faults.add("bind_address", format_args!("{bind_address} {fault}"));
     }
     for (at, (id, port)) in ports.iter().enumerate() {

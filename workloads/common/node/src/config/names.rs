@@ -3,7 +3,7 @@
 /// The names of a setting. A field `client_port` is the flag `--client-port`, the variable `QUORATE_CLIENT_PORT`
 /// and the file key `clientPort`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Names {
+pub struct SettingNames {
     /// On the command line.
     pub flag: String,
     /// In the environment.
@@ -12,7 +12,7 @@ pub struct Names {
     pub key: String,
 }
 
-impl Names {
+impl SettingNames {
     /// The names of the field `id` (snake_case).
     pub fn of(id: &str) -> Self {
         let mut words = id.split('_');
@@ -30,7 +30,7 @@ impl Names {
     }
 }
 
-impl std::fmt::Display for Names {
+impl std::fmt::Display for SettingNames {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(
             f,
@@ -46,11 +46,11 @@ mod tests {
 
     #[test]
     fn a_field_has_three_names() {
-        let names = Names::of("max_page_entries");
+        let names = SettingNames::of("max_page_entries");
         assert_eq!(
             names.to_string(),
             "--max-page-entries (QUORATE_MAX_PAGE_ENTRIES, file key maxPageEntries)"
         );
-        assert_eq!(Names::of("cluster").key, "cluster");
+        assert_eq!(SettingNames::of("cluster").key, "cluster");
     }
 }

@@ -24,7 +24,7 @@ struct Sample {
 }
 
 impl Settings for Sample {
-    fn check(&self, faults: &mut Faults) {
+    fn check(&self, faults: &mut ConfigErrors) {
         if self.heartbeat_interval_ms == 0 {
             faults.add("heartbeat_interval_ms", "must be at least 1");
         }
@@ -72,7 +72,7 @@ fn faults(flags: &[&str], environment: &[(&str, &str)], text: &str) -> Vec<Strin
 }
 
 #[test]
-fn flags_go_before_environment_before_file_before_defaults() {
+fn precedence_is_flag_environment_file_default() {
     let text = "name: file\nclientPort: 1\n";
     assert_eq!(sample(&[], &[], text).client_port, 1);
     assert_eq!(
@@ -118,7 +118,7 @@ fn an_empty_variable_and_a_null_count_as_not_given() {
 }
 
 #[test]
-fn all_errors_come_at_once_with_all_their_names() {
+fn all_errors_are_reported_together() {
     let found = faults(
         &["--client-port=no", "--colour", "red"],
         &[("QUORATE_HEARTBEAT_INTERVAL_MS", "-1")],
@@ -138,7 +138,7 @@ fn all_errors_come_at_once_with_all_their_names() {
 }
 
 #[test]
-fn what_does_not_fit_together_is_told_too() {
+fn cross_field_errors_are_reported() {
     assert_eq!(
         faults(&["--name="], &[], "heartbeatIntervalMs: 0\n").len(),
         2
@@ -151,7 +151,7 @@ fn what_does_not_fit_together_is_told_too() {
 }
 
 #[test]
-fn a_flag_given_twice_hides_nothing_and_accuses_nobody_else() {
+fn repeated_flag_causes_exactly_one_error() {
     let found = faults(&["--name=a", "--client-port=1", "--client-port=2"], &[], "");
     assert_eq!(found.len(), 1, "{found:?}");
     assert!(

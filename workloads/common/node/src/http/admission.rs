@@ -15,48 +15,50 @@ use http::request::Parts;
 use http_body::{Frame, SizeHint};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::problem::{Refusal, busy, too_large};
+use super::problem::{ApiError, busy, too_large};
 
 /// Larger responses are sent in chunks of this size.
-const PIECE_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// A connection may use `1 / CONNECTION_SHARES` of each budget, but always one request or response of any size.
-const PARTS: usize = 8;
+const CONNECTION_SHARES: usize = 8;
 
 /// The remaining budgets. Requests and responses have separate byte budgets, so slow readers cannot block writers.
 #[derive(Debug)]
 pub struct Admission {
     requests: Budget,
     bytes: Budget,
-    answers: Budget,
+    responses: Budget,
 }
 
 /// An admitted request. Dropping it releases its budget.
 #[derive(Debug)]
 pub struct Admitted {
-    _request: Part,
-    bytes: Part,
+    _request: Reservation,
+    bytes: Reservation,
 }
 
 impl Admission {
     /// Allows `requests` concurrent requests with `bytes` in total, and another `bytes` for responses.
     pub fn new(requests: usize, bytes: usize) -> Self {
         Self {
-            requests: Budget::new("max-pending-requests", requests, |held| &held.requests),
-            bytes: Budget::new("max-pending-bytes", bytes, |held| &held.bytes),
-            answers: Budget::new("max-pending-bytes of answers", bytes, |held| &held.answers),
+            requests: Budget::new("max-pending-requests", requests, |usage| &usage.requests),
+            bytes: Budget::new("max-pending-bytes", bytes, |usage| &usage.bytes),
+            responses: Budget::new("max-pending-bytes of answers", bytes, |usage| {
+                &usage.responses
+            }),
         }
     }
 
     /// Admits a request before its body is read. Reserves its `Content-Length`, or `limit` if it has none.
     pub fn admit(
         &self,
-        held: &Held,
+        usage: &ConnectionUsage,
         headers: &HeaderMap,
         limit: usize,
         field: &str,
         limit_name: &str,
-    ) -> Result<Admitted, Refusal> {
+    ) -> Result<Admitted, ApiError> {
         let length = headers
             .get(CONTENT_LENGTH)
             .and_then(|value| value.to_str().ok())
@@ -66,37 +68,37 @@ impl Admission {
         }
         let need = length.and_then(|length| usize::try_from(length).ok());
         Ok(Admitted {
-            _request: self.requests.take(held, 1)?,
-            bytes: self.bytes.take(held, need.unwrap_or(limit))?,
+            _request: self.requests.take(usage, 1)?,
+            bytes: self.bytes.take(usage, need.unwrap_or(limit))?,
         })
     }
 
     /// Builds a response body. A large one counts against the budget until it is sent, so that slow readers cannot exhaust
     /// memory. It is chunked, because data already handed to hyper is no longer counted.
-    pub fn answer(&self, held: &Held, bytes: Bytes) -> Result<Body, Refusal> {
-        if bytes.len() <= PIECE_BYTES {
+    pub fn response_body(&self, usage: &ConnectionUsage, bytes: Bytes) -> Result<Body, ApiError> {
+        if bytes.len() <= CHUNK_BYTES {
             return Ok(bytes.into());
         }
-        let part = self.answers.take(held, bytes.len())?;
-        Ok(Body::new(Pieces {
+        let part = self.responses.take(usage, bytes.len())?;
+        Ok(Body::new(ChunkedBody {
             rest: bytes,
-            _part: part,
+            _reservation: part,
         }))
     }
 }
 
 /// The budget used by one connection. The server adds it to the extensions of each request.
 #[derive(Clone, Debug, Default)]
-pub struct Held(Arc<Amounts>);
+pub struct ConnectionUsage(Arc<UsageCounters>);
 
 #[derive(Debug, Default)]
-struct Amounts {
+struct UsageCounters {
     requests: AtomicUsize,
     bytes: AtomicUsize,
-    answers: AtomicUsize,
+    responses: AtomicUsize,
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Held {
+impl<S: Send + Sync> FromRequestParts<S> for ConnectionUsage {
     type Rejection = Infallible;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
@@ -108,44 +110,45 @@ impl<S: Send + Sync> FromRequestParts<S> for Held {
 #[derive(Debug)]
 struct Budget {
     name: &'static str,
-    all: Arc<Semaphore>,
-    each: usize,
-    of: fn(&Amounts) -> &AtomicUsize,
+    total: Arc<Semaphore>,
+    per_connection: usize,
+    counter: fn(&UsageCounters) -> &AtomicUsize,
 }
 
 /// A reserved amount of a budget, released on drop.
 #[derive(Debug)]
-struct Part {
+struct Reservation {
     permit: OwnedSemaphorePermit,
-    held: Held,
-    of: fn(&Amounts) -> &AtomicUsize,
+    usage: ConnectionUsage,
+    counter: fn(&UsageCounters) -> &AtomicUsize,
 }
 
 impl Budget {
-    fn new(name: &'static str, all: usize, of: fn(&Amounts) -> &AtomicUsize) -> Self {
+    fn new(name: &'static str, all: usize, of: fn(&UsageCounters) -> &AtomicUsize) -> Self {
         Self {
             name,
-            all: Arc::new(Semaphore::new(all)),
-            each: all / PARTS,
-            of,
+            total: Arc::new(Semaphore::new(all)),
+            per_connection: all / CONNECTION_SHARES,
+            counter: of,
         }
     }
 
-    fn take(&self, held: &Held, need: usize) -> Result<Part, Refusal> {
-        let own = (self.of)(&held.0);
-        let fits = |had: usize| (had == 0 || had + need <= self.each).then_some(had + need);
+    fn take(&self, usage: &ConnectionUsage, need: usize) -> Result<Reservation, ApiError> {
+        let own = (self.counter)(&usage.0);
+        let fits =
+            |had: usize| (had == 0 || had + need <= self.per_connection).then_some(had + need);
         own.fetch_update(SeqCst, SeqCst, fits).map_err(|_| {
             busy(&format!(
                 "this connection has its part of {} ({}); use several",
-                self.name, self.each
+                self.name, self.per_connection
             ))
         })?;
         let permits = u32::try_from(need).unwrap_or(u32::MAX);
-        match self.all.clone().try_acquire_many_owned(permits) {
-            Ok(permit) => Ok(Part {
+        match self.total.clone().try_acquire_many_owned(permits) {
+            Ok(permit) => Ok(Reservation {
                 permit,
-                held: held.clone(),
-                of: self.of,
+                usage: usage.clone(),
+                counter: self.counter,
             }),
             Err(_) => {
                 own.fetch_sub(need, SeqCst);
@@ -155,28 +158,28 @@ impl Budget {
     }
 }
 
-impl Part {
+impl Reservation {
     fn shrink(&mut self, to: usize) {
         let over = self.permit.num_permits().saturating_sub(to);
         if let Some(over) = self.permit.split(over) {
-            (self.of)(&self.held.0).fetch_sub(over.num_permits(), SeqCst);
+            (self.counter)(&self.usage.0).fetch_sub(over.num_permits(), SeqCst);
         }
     }
 }
 
-impl Drop for Part {
+impl Drop for Reservation {
     fn drop(&mut self) {
-        (self.of)(&self.held.0).fetch_sub(self.permit.num_permits(), SeqCst);
+        (self.counter)(&self.usage.0).fetch_sub(self.permit.num_permits(), SeqCst);
     }
 }
 
 /// A response body that is sent in chunks and holds its reservation.
-struct Pieces {
+struct ChunkedBody {
     rest: Bytes,
-    _part: Part,
+    _reservation: Reservation,
 }
 
-impl http_body::Body for Pieces {
+impl http_body::Body for ChunkedBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -184,7 +187,7 @@ impl http_body::Body for Pieces {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        let length = self.rest.len().min(PIECE_BYTES);
+        let length = self.rest.len().min(CHUNK_BYTES);
         let piece = self.rest.split_to(length);
         Poll::Ready((!piece.is_empty()).then(|| Ok(Frame::data(piece))))
     }
@@ -216,13 +219,19 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_waits_outside() {
+    fn requests_over_the_limits_are_rejected() {
         let admission = Admission::new(2, 10);
         // Each on a connection of its own.
         let admit = |headers: HeaderMap| {
-            admission.admit(&Held::default(), &headers, 6, "body", "max-value-bytes")
+            admission.admit(
+                &ConnectionUsage::default(),
+                &headers,
+                6,
+                "body",
+                "max-value-bytes",
+            )
         };
-        let status = |result: Result<Admitted, Refusal>| {
+        let status = |result: Result<Admitted, ApiError>| {
             result.map(|_| ()).map_err(|refusal| refusal.problem.status)
         };
         assert_eq!(status(admit(of_length("7"))), Err(413));
@@ -249,9 +258,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_large_answer_counts_until_it_is_sent() {
+    async fn large_response_counts_until_it_is_sent() {
         let admission = Admission::new(1, 300_000);
-        let answer = |bytes| admission.answer(&Held::default(), bytes);
+        let answer = |bytes| admission.response_body(&ConnectionUsage::default(), bytes);
         let large = Bytes::from((0..200_000u32).map(|at| at as u8).collect::<Vec<_>>());
         let body = answer(large.clone()).unwrap();
         assert_eq!(answer(large.clone()).unwrap_err().problem.status, 429);
@@ -261,12 +270,18 @@ mod tests {
     }
 
     #[test]
-    fn no_connection_takes_the_others_part() {
+    fn one_connection_cannot_exceed_its_share() {
         let admission = Admission::new(16, 8 << 20);
-        let admit = |held: &Held, length| {
-            admission.admit(held, &of_length(length), 8 << 20, "body", "max-value-bytes")
+        let admit = |usage: &ConnectionUsage, length| {
+            admission.admit(
+                usage,
+                &of_length(length),
+                8 << 20,
+                "body",
+                "max-value-bytes",
+            )
         };
-        let (one, other) = (Held::default(), Held::default());
+        let (one, other) = (ConnectionUsage::default(), ConnectionUsage::default());
         // One request of any size is admitted, and fills the connection's share.
         let large = admit(&one, "4194304").unwrap();
         let refusal = admit(&one, "1").unwrap_err();
@@ -293,11 +308,15 @@ mod tests {
         let answers: Vec<_> = (0..8)
             .map(|_| {
                 admission
-                    .answer(&Held::default(), vec![0; 1 << 20].into())
+                    .response_body(&ConnectionUsage::default(), vec![0; 1 << 20].into())
                     .unwrap()
             })
             .collect();
-        assert!(admission.answer(&other, vec![0; 1 << 20].into()).is_err());
+        assert!(
+            admission
+                .response_body(&other, vec![0; 1 << 20].into())
+                .is_err()
+        );
         assert!(admit(&other, "8388608").is_ok());
         drop(answers);
     }

@@ -11,7 +11,7 @@ use serde::Deserializer;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, DeserializeOwned, MapAccess, Visitor};
 
-use super::problem::{Refusal, bad_request, slow_body, too_large};
+use super::problem::{ApiError, bad_request, slow_body, too_large};
 
 /// The field that stands for the whole body.
 const BODY: &str = "body";
@@ -19,11 +19,11 @@ const BODY: &str = "body";
 /// Reads a body of at most `limit` bytes within `timeout`.
 pub async fn read(
     body: Body,
-    patience: Duration,
+    timeout: Duration,
     limit: usize,
     limit_name: &str,
-) -> Result<Bytes, Refusal> {
-    match tokio::time::timeout(patience, axum::body::to_bytes(body, limit)).await {
+) -> Result<Bytes, ApiError> {
+    match tokio::time::timeout(timeout, axum::body::to_bytes(body, limit)).await {
         Ok(Ok(bytes)) => Ok(bytes),
         Ok(Err(error)) if is_too_long(&error) => Err(too_large(BODY, limit_name, limit)),
         Ok(Err(error)) => Err(bad_request(
@@ -43,26 +43,31 @@ fn is_too_long(error: &axum::Error) -> bool {
 /// CORS preflight.
 pub async fn json<T: DeserializeOwned>(
     request: Request,
-    patience: Duration,
+    timeout: Duration,
     limit: usize,
     limit_name: &str,
-) -> Result<T, Refusal> {
-    let told = request.headers().get(CONTENT_TYPE);
-    let told = told.and_then(|told| told.to_str().ok()).unwrap_or_default();
-    let kind = told.split(';').next().unwrap_or_default();
+) -> Result<T, ApiError> {
+    let content_type = request.headers().get(CONTENT_TYPE);
+    let content_type = content_type
+        .and_then(|content_type| content_type.to_str().ok())
+        .unwrap_or_default();
+    let kind = content_type.split(';').next().unwrap_or_default();
     if !kind.trim().eq_ignore_ascii_case("application/json") {
         return Err(bad_request("content-type", "It must be application/json."));
     }
-    let bytes = read(request.into_body(), patience, limit, limit_name).await?;
+    let bytes = read(request.into_body(), timeout, limit, limit_name).await?;
     object(&bytes)
 }
 
 /// Parses a JSON object. An error names the path of the offending field.
-pub fn object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Refusal> {
+pub fn object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ApiError> {
     let mut json = serde_json::Deserializer::from_slice(bytes);
     let Object(value) = serde_path_to_error::deserialize(&mut json).map_err(|error| {
-        let said = error.inner().to_string();
-        bad_request(&place(&error.path().to_string(), &said), format!("{said}."))
+        let message = error.inner().to_string();
+        bad_request(
+            &field_path(&error.path().to_string(), &message),
+            format!("{message}."),
+        )
     })?;
     json.end()
         .map_err(|error| bad_request(BODY, format!("{error}.")))?;
@@ -71,10 +76,10 @@ pub fn object<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Refusal> {
 
 /// The path of the offending field. For a missing or duplicate field, `path` ends at the parent and only serde's message has
 /// the name.
-fn place(path: &str, said: &str) -> String {
+fn field_path(path: &str, message: &str) -> String {
     let name = ["missing field `", "duplicate field `"]
         .iter()
-        .find_map(|words| Some(said.strip_prefix(words)?.split_once('`')?.0));
+        .find_map(|words| Some(message.strip_prefix(words)?.split_once('`')?.0));
     // `?` is a field whose name could not be read, and `.` the whole.
     let path = path.trim_end_matches('?').trim_end_matches('.');
     match (path, name) {
@@ -140,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_field() {
         let table = [
             ("", "body"),
             ("{", "body"),
@@ -165,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn an_object_is_no_array() {
+    fn array_is_rejected_for_an_object() {
         let array = "{\"_inner\": [{\"word\": \"a\"}, [\"b\"]]}";
         assert_eq!(field::<Strict>(array).as_deref(), Some("_inner[1]"));
         let good: Outer = object(b"{\"theNumber\": 7}").unwrap();

@@ -4,18 +4,18 @@ use bytes::Bytes;
 use http::{StatusCode, Uri};
 
 use super::parameters::{Parameters, decode};
-use super::problem::{Refusal, bad_request};
+use super::problem::{ApiError, bad_request};
 
 /// The key in a path: everything after `prefix` (such as `/kv/`), including any raw `/`.
-pub fn key(uri: &Uri, beginning: &str, max_bytes: usize) -> Result<Bytes, Refusal> {
-    let raw = uri.path().strip_prefix(beginning).unwrap_or_default();
+pub fn key(uri: &Uri, prefix: &str, max_bytes: usize) -> Result<Bytes, ApiError> {
+    let raw = uri.path().strip_prefix(prefix).unwrap_or_default();
     let key = decode(raw, "key")?;
     check_key(&key, "key", max_bytes)?;
     Ok(key)
 }
 
 /// Checks that a key is neither empty nor too long. `field` names it in the error.
-pub fn check_key(key: &[u8], field: &str, max_bytes: usize) -> Result<(), Refusal> {
+pub fn check_key(key: &[u8], field: &str, max_bytes: usize) -> Result<(), ApiError> {
     if key.is_empty() {
         return Err(bad_request(
             field,
@@ -25,7 +25,7 @@ pub fn check_key(key: &[u8], field: &str, max_bytes: usize) -> Result<(), Refusa
     check_length(key, field, max_bytes)
 }
 
-fn check_length(key: &[u8], field: &str, max_bytes: usize) -> Result<(), Refusal> {
+fn check_length(key: &[u8], field: &str, max_bytes: usize) -> Result<(), ApiError> {
     if key.len() <= max_bytes {
         return Ok(());
     }
@@ -33,7 +33,7 @@ fn check_length(key: &[u8], field: &str, max_bytes: usize) -> Result<(), Refusal
         "It has {} bytes; max-key-bytes allows {max_bytes}. Use a shorter key.",
         key.len()
     );
-    Err(Refusal::new(
+    Err(ApiError::new(
         StatusCode::URI_TOO_LONG,
         "key-too-long",
         "Key too long",
@@ -47,7 +47,7 @@ pub fn key_parameter(
     parameters: &Parameters,
     name: &str,
     max_bytes: usize,
-) -> Result<Bytes, Refusal> {
+) -> Result<Bytes, ApiError> {
     let key = parameters.bytes(name).unwrap_or_default();
     check_length(&key, name, max_bytes)?;
     Ok(key)

@@ -18,13 +18,13 @@ use http_body::{Body as _, Frame, SizeHint};
 use http_body_util::BodyExt;
 
 /// Draining stops after this many bytes, or after `DRAIN_TIMEOUT`.
-const MOST_BYTES: usize = 16 << 20;
-const LONGEST: Duration = Duration::from_secs(2);
+const MAX_DRAIN_BYTES: usize = 16 << 20;
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Drains the body of a request that is rejected before it reaches a handler.
-pub async fn pass_over(request: Request) {
+pub async fn drain_body(request: Request) {
     if !request.headers().contains_key(EXPECT) {
-        let _ = tokio::time::timeout(LONGEST, discard(request.into_body())).await;
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, discard(request.into_body())).await;
     }
 }
 
@@ -40,13 +40,13 @@ pub async fn linger(request: Request, next: Next) -> Response {
     let response = next.run(Request::from_parts(head, lent)).await;
     // A handler that still holds the body is streaming in both directions, as gRPC reflection does.
     if Arc::strong_count(&rest.0) == 1 && !rest.is_end_stream() {
-        let _ = tokio::time::timeout(LONGEST, discard(&mut rest)).await;
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, discard(&mut rest)).await;
     }
     response
 }
 
 async fn discard(mut body: impl http_body::Body<Data = Bytes> + Unpin) {
-    let mut left = MOST_BYTES;
+    let mut left = MAX_DRAIN_BYTES;
     while let Some(Ok(frame)) = body.frame().await {
         let read = frame.data_ref().map_or(0, Bytes::len);
         match left.checked_sub(read) {
@@ -145,14 +145,14 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_the_handler_leaves_is_read_within_bounds() {
+    async fn unread_body_is_drained_within_bounds() {
         assert_eq!(read_of(3, false).await, 3);
         assert_eq!(read_of(100, false).await, 17, "the bound, and one more");
         assert_eq!(read_of(3, true).await, 0, "it was not told to send");
     }
 
     #[tokio::test]
-    async fn nothing_is_taken_from_a_handler_that_reads_while_it_answers() {
+    async fn streaming_handler_keeps_its_body() {
         let echo = put(|body: Body| async { body });
         let routes = Router::new().route("/", echo).layer(from_fn(linger));
         let request = Request::put("/").body(Body::from("value")).unwrap();

@@ -11,21 +11,21 @@ use crate::trace::{self, TraceContext};
 
 /// Records the requests of one listener.
 #[derive(Clone, Debug)]
-pub struct Observed {
+pub struct RequestObserver {
     /// The listener's name.
     pub listener: &'static str,
     /// The counters.
     pub metrics: HttpMetrics,
 }
 
-impl Observed {
+impl RequestObserver {
     /// Runs `handler` in a span and records the request's metrics.
     pub async fn observe<F: Future<Output = Response>>(
         &self,
         request: Request,
-        answer: impl FnOnce(Request) -> F,
+        handler: impl FnOnce(Request) -> F,
     ) -> Response {
-        let begun = Instant::now();
+        let started = Instant::now();
         let method = request.method().clone();
         let route = request.extensions().get::<MatchedPath>().cloned();
         let route = route.as_ref().map_or("none", MatchedPath::as_str);
@@ -35,8 +35,8 @@ impl Observed {
             .and_then(|header| header.to_str().ok())
             .and_then(TraceContext::from_traceparent);
         let span = tracing::debug_span!("http", listener = self.listener, %method, route);
-        let response = trace::within(trace, answer(request).instrument(span.clone())).await;
-        let (status, elapsed) = (response.status(), begun.elapsed());
+        let response = trace::within(trace, handler(request).instrument(span.clone())).await;
+        let (status, elapsed) = (response.status(), started.elapsed());
         span.in_scope(|| {
             tracing::debug!(
                 status = status.as_u16(),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::Uri;
 use percent_encoding::percent_decode;
 
-use super::problem::{Refusal, bad_request};
+use super::problem::{ApiError, bad_request};
 
 /// The parameters after the `?`. In them, as in forms, `+` is a space.
 #[derive(Debug, Default)]
@@ -14,7 +14,7 @@ pub struct Parameters(BTreeMap<String, Bytes>);
 
 impl Parameters {
     /// Parses the query. Unknown and repeated parameters are rejected, so that a typo does not silently select the default.
-    pub fn of(uri: &Uri, known: &[&str]) -> Result<Self, Refusal> {
+    pub fn of(uri: &Uri, known: &[&str]) -> Result<Self, ApiError> {
         let mut parameters = BTreeMap::new();
         for pair in uri
             .query()
@@ -56,7 +56,7 @@ impl Parameters {
     }
 
     /// A parameter that is a number.
-    pub fn number(&self, name: &str) -> Result<Option<usize>, Refusal> {
+    pub fn number(&self, name: &str) -> Result<Option<usize>, ApiError> {
         let read = |value: &[u8]| {
             std::str::from_utf8(value)
                 .ok()
@@ -73,7 +73,7 @@ impl Parameters {
 }
 
 /// Percent-decodes. A `%` without two hexadecimal digits is rejected, since other parsers may read it differently.
-pub fn decode(raw: &str, field: &str) -> Result<Bytes, Refusal> {
+pub fn decode(raw: &str, field: &str) -> Result<Bytes, ApiError> {
     let hex = |at: usize| raw.as_bytes().get(at).is_some_and(u8::is_ascii_hexdigit);
     let whole = raw
         .match_indices('%')

@@ -8,18 +8,18 @@ use http::{HeaderValue, StatusCode, header};
 use quorate_wire::{PROBLEM_BASE, Problem};
 
 /// `Retry-After` for a full queue. Queues drain quickly.
-const AFTER_QUEUE: Duration = Duration::from_secs(1);
+const BUSY_RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// An HTTP error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ApiError {
     /// The body. Boxed to keep `Result`s small.
     pub problem: Box<Problem>,
     /// When to try again.
     pub retry_after: Option<Duration>,
 }
 
-impl Refusal {
+impl ApiError {
     /// An error of the type [`PROBLEM_BASE`]`kind`. `detail` gives the cause and the next step.
     pub fn new(status: StatusCode, kind: &str, title: &str, detail: impl Into<String>) -> Self {
         let problem = Problem {
@@ -55,7 +55,7 @@ impl Refusal {
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         let status =
             StatusCode::from_u16(self.problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
@@ -77,8 +77,8 @@ impl IntoResponse for Refusal {
 }
 
 /// 400: `field` is wrong.
-pub fn bad_request(field: &str, detail: impl Into<String>) -> Refusal {
-    Refusal::new(
+pub fn bad_request(field: &str, detail: impl Into<String>) -> ApiError {
+    ApiError::new(
         StatusCode::BAD_REQUEST,
         "bad-request",
         "Bad request",
@@ -88,9 +88,9 @@ pub fn bad_request(field: &str, detail: impl Into<String>) -> Refusal {
 }
 
 /// 408: the body did not come in time; nothing was done.
-pub fn slow_body() -> Refusal {
+pub fn slow_body() -> ApiError {
     let detail = "The request's body did not come in time. Nothing was done; send it again.";
-    Refusal::new(
+    ApiError::new(
         StatusCode::REQUEST_TIMEOUT,
         "slow-request",
         "Request too slow",
@@ -99,10 +99,10 @@ pub fn slow_body() -> Refusal {
 }
 
 /// 413: more than the limit of that name.
-pub fn too_large(field: &str, limit_name: &str, limit: usize) -> Refusal {
+pub fn too_large(field: &str, limit_name: &str, limit: usize) -> ApiError {
     let detail =
         format!("It is larger than {limit_name} allows ({limit} bytes). Nothing was done.");
-    Refusal::new(
+    ApiError::new(
         StatusCode::PAYLOAD_TOO_LARGE,
         "too-large",
         "Too large",
@@ -112,14 +112,15 @@ pub fn too_large(field: &str, limit_name: &str, limit: usize) -> Refusal {
 }
 
 /// 429: a queue is full.
-pub fn busy(what: &str) -> Refusal {
+pub fn busy(what: &str) -> ApiError {
     let detail = format!("The member is overloaded: {what}. Nothing was done; try again later.");
-    Refusal::new(StatusCode::TOO_MANY_REQUESTS, "busy", "Busy", detail).retry_after(AFTER_QUEUE)
+    ApiError::new(StatusCode::TOO_MANY_REQUESTS, "busy", "Busy", detail)
+        .retry_after(BUSY_RETRY_AFTER)
 }
 
 /// 500: should not happen.
-pub fn internal(detail: impl Into<String>) -> Refusal {
-    Refusal::new(
+pub fn internal(detail: impl Into<String>) -> ApiError {
+    ApiError::new(
         StatusCode::INTERNAL_SERVER_ERROR,
         "internal",
         "Internal error",
@@ -128,9 +129,9 @@ pub fn internal(detail: impl Into<String>) -> Refusal {
 }
 
 /// 404: unknown path. `api` lists the valid ones.
-pub fn no_such_path(path: &str, api: &str) -> Refusal {
+pub fn no_such_path(path: &str, api: &str) -> ApiError {
     let detail = format!("There is nothing at {path}. The API is {api}.");
-    Refusal::new(
+    ApiError::new(
         StatusCode::NOT_FOUND,
         "no-such-path",
         "No such path",
@@ -139,9 +140,9 @@ pub fn no_such_path(path: &str, api: &str) -> Refusal {
 }
 
 /// 405: method not allowed.
-pub fn no_such_method(method: &str) -> Refusal {
+pub fn no_such_method(method: &str) -> ApiError {
     let detail = format!("{method} is not possible here.");
-    Refusal::new(
+    ApiError::new(
         StatusCode::METHOD_NOT_ALLOWED,
         "no-such-method",
         "No such method",
@@ -156,8 +157,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_refusal_is_problem_details() {
-        let refusal = Refusal::new(
+    async fn api_error_is_sent_as_problem_details() {
+        let refusal = ApiError::new(
             StatusCode::SERVICE_UNAVAILABLE,
             "no-leader",
             "No leader",

@@ -9,27 +9,27 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri,
 
 use axum::response::{IntoResponse, Response};
 
-use super::problem::{Refusal, bad_request};
+use super::problem::{ApiError, bad_request};
 
 /// The error for an invalid request, with an optional response header.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Unlawful {
-    refusal: Refusal,
+pub struct InvalidRequest {
+    error: ApiError,
     header: Option<(HeaderName, &'static str)>,
 }
 
-impl From<Refusal> for Unlawful {
-    fn from(refusal: Refusal) -> Self {
+impl From<ApiError> for InvalidRequest {
+    fn from(refusal: ApiError) -> Self {
         Self {
-            refusal,
+            error: refusal,
             header: None,
         }
     }
 }
 
-impl IntoResponse for Unlawful {
+impl IntoResponse for InvalidRequest {
     fn into_response(self) -> Response {
-        let mut response = self.refusal.into_response();
+        let mut response = self.error.into_response();
         if let Some((name, value)) = self.header {
             response
                 .headers_mut()
@@ -43,7 +43,7 @@ impl IntoResponse for Unlawful {
 ///
 /// # Errors
 /// The request must be rejected.
-pub fn judge<B>(request: &Request<B>) -> Result<Option<Authority>, Unlawful> {
+pub fn validate<B>(request: &Request<B>) -> Result<Option<Authority>, InvalidRequest> {
     let (uri, headers) = (request.uri(), request.headers());
     check_framing(headers)?;
     check_target(request.method(), uri, request.version())?;
@@ -52,7 +52,7 @@ pub fn judge<B>(request: &Request<B>) -> Result<Option<Authority>, Unlawful> {
 }
 
 /// RFC 9112, section 6.1: an unknown transfer coding must not be ignored, and `chunked` applied twice is ambiguous.
-fn check_framing(headers: &HeaderMap) -> Result<(), Unlawful> {
+fn check_framing(headers: &HeaderMap) -> Result<(), InvalidRequest> {
     let mut codings = list(headers, &TRANSFER_ENCODING).peekable();
     if codings.peek().is_none() {
         return Ok(());
@@ -62,7 +62,7 @@ fn check_framing(headers: &HeaderMap) -> Result<(), Unlawful> {
     let chunked = codings.iter().filter(|coding| is_chunked(coding)).count();
     let refusal = match (codings.len(), chunked) {
         (1, 1) => return Ok(()),
-        (_, 0 | 1) => Refusal::new(
+        (_, 0 | 1) => ApiError::new(
             StatusCode::NOT_IMPLEMENTED,
             "unknown-transfer-coding",
             "Unknown transfer coding",
@@ -75,14 +75,14 @@ fn check_framing(headers: &HeaderMap) -> Result<(), Unlawful> {
         ),
     };
     // The end of such a body is ambiguous, so the connection is closed.
-    Err(Unlawful {
-        refusal,
+    Err(InvalidRequest {
+        error: refusal,
         header: Some((CONNECTION, "close")),
     })
 }
 
 /// RFC 9112, section 3.2, and RFC 9113, section 8.3.1. The `http` crate has already dropped a raw `#` and what follows it.
-fn check_target(method: &Method, uri: &Uri, version: Version) -> Result<(), Refusal> {
+fn check_target(method: &Method, uri: &Uri, version: Version) -> Result<(), ApiError> {
     let refuse = |why: &str| Err(bad_request("target", why));
     let target = uri.path_and_query().map_or("", |target| target.as_str());
     if method == Method::CONNECT {
@@ -102,7 +102,7 @@ fn check_target(method: &Method, uri: &Uri, version: Version) -> Result<(), Refu
 }
 
 /// Rejects partial and content-encoded bodies. Neither range nor coding is stored, so a later read would be wrong.
-fn check_representation(method: &Method, headers: &HeaderMap) -> Result<(), Unlawful> {
+fn check_representation(method: &Method, headers: &HeaderMap) -> Result<(), InvalidRequest> {
     // RFC 9110, section 14.4: with any other method it must be ignored.
     if method == Method::PUT && headers.contains_key(CONTENT_RANGE) {
         let detail =
@@ -113,8 +113,8 @@ fn check_representation(method: &Method, headers: &HeaderMap) -> Result<(), Unla
     if list(headers, &CONTENT_ENCODING).all(is_plain) {
         return Ok(());
     }
-    Err(Unlawful {
-        refusal: Refusal::new(
+    Err(InvalidRequest {
+        error: ApiError::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
             "unknown-content-coding",
             "Unknown content coding",
@@ -130,7 +130,7 @@ fn authority(
     uri: &Uri,
     headers: &HeaderMap,
     version: Version,
-) -> Result<Option<Authority>, Refusal> {
+) -> Result<Option<Authority>, ApiError> {
     let refuse = |why: &str| Err(bad_request(HOST.as_str(), why));
     let mut hosts = headers.get_all(HOST).iter();
     let host = hosts.next();
@@ -140,7 +140,7 @@ fn authority(
     if host.is_none() && version == Version::HTTP_11 {
         return refuse("There is no Host, and HTTP/1.1 demands one.");
     }
-    let named = match host.map(named) {
+    let named = match host.map(parse_host) {
         Some(None) => return refuse("It is not HOST or HOST:PORT."),
         Some(named) => named,
         None => None,
@@ -151,7 +151,7 @@ fn authority(
             named => Ok(named),
         };
     };
-    let Some(target) = sound(target.clone()) else {
+    let Some(target) = valid_authority(target.clone()) else {
         return refuse("The target's authority is not HOST or HOST:PORT.");
     };
     let differs = |named: &Authority| !named.as_str().eq_ignore_ascii_case(target.as_str());
@@ -161,17 +161,17 @@ fn authority(
     Ok(Some(target))
 }
 
-fn named(host: &HeaderValue) -> Option<Authority> {
-    sound(Authority::try_from(host.as_bytes()).ok()?)
+fn parse_host(host: &HeaderValue) -> Option<Authority> {
+    valid_authority(Authority::try_from(host.as_bytes()).ok()?)
 }
 
 /// Accepts a host with an optional port. Userinfo and an empty host are invalid (RFC 9110, section 4.2).
-fn sound(authority: Authority) -> Option<Authority> {
+fn valid_authority(authority: Authority) -> Option<Authority> {
     let text = authority.as_str();
     let rest = text.strip_prefix(authority.host())?;
     let port = rest.strip_prefix(':').unwrap_or(rest);
-    let is_sound = !authority.host().is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    is_sound.then_some(authority)
+    let is_valid = !authority.host().is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
+    is_valid.then_some(authority)
 }
 
 /// The elements of a list header, over all its lines, without the blanks around them and without empty ones.
@@ -189,7 +189,12 @@ mod tests {
 
     use super::*;
 
-    fn asked(version: Version, method: &str, uri: &str, headers: &[(&str, &str)]) -> Request<()> {
+    fn build_request(
+        version: Version,
+        method: &str,
+        uri: &str,
+        headers: &[(&str, &str)],
+    ) -> Request<()> {
         let mut request = Request::builder().version(version).method(method).uri(uri);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -198,10 +203,10 @@ mod tests {
     }
 
     fn status(request: &Request<()>) -> Result<Option<String>, (u16, Option<String>)> {
-        judge(request)
+        validate(request)
             .map(|authority| authority.map(|authority| authority.to_string()))
-            .map_err(|unlawful| {
-                let problem = unlawful.refusal.problem;
+            .map_err(|invalid| {
+                let problem = invalid.error.problem;
                 (problem.status, problem.field)
             })
     }
@@ -218,13 +223,13 @@ mod tests {
                 .header(HOST, &host[..])
                 .header(TRANSFER_ENCODING, &coding[..]);
             if let Ok(request) = request.body(()) {
-                let _ = judge(&request);
+                let _ = validate(&request);
             }
         }
     }
 
     #[test]
-    fn the_host_is_the_targets_before_the_headers() {
+    fn target_authority_overrides_the_host_header() {
         use Version as V;
         type Headers = &'static [(&'static str, &'static str)];
         let one: Headers = &[("host", "a:7070")];
@@ -258,8 +263,8 @@ mod tests {
             let expected = expected
                 .map(|authority| authority.map(str::to_owned))
                 .map_err(|status| (status, host.clone()));
-            let told = status(&asked(version, "GET", uri, headers));
-            assert_eq!(told, expected, "{version:?} {uri} {headers:?}");
+            let actual = status(&build_request(version, "GET", uri, headers));
+            assert_eq!(actual, expected, "{version:?} {uri} {headers:?}");
         }
     }
 
@@ -276,22 +281,22 @@ mod tests {
             ("PUT", "content-encoding", "gzip", Some(415)),
             ("PUT", "content-encoding", "identity", None),
         ] {
-            let told = status(&asked(
+            let actual = status(&build_request(
                 Version::HTTP_11,
                 method,
                 "/",
                 &[("host", "a"), (name, value)],
             ));
             let expected = expected.map(|status| (status, Some(name.to_owned())));
-            assert_eq!(told.err(), expected, "{method} {name}: {value}");
+            assert_eq!(actual.err(), expected, "{method} {name}: {value}");
         }
         let twice = [
             ("host", "a"),
             ("transfer-encoding", "chunked"),
             ("transfer-encoding", "chunked"),
         ];
-        let told = judge(&asked(Version::HTTP_11, "PUT", "/", &twice)).unwrap_err();
-        assert_eq!(told.into_response().headers()["connection"], "close");
+        let actual = validate(&build_request(Version::HTTP_11, "PUT", "/", &twice)).unwrap_err();
+        assert_eq!(actual.into_response().headers()["connection"], "close");
     }
 
     #[test]
@@ -303,9 +308,14 @@ mod tests {
             ("GET", "https://a/b?c", None),
             ("GET", "ftp://a/", Some(400)),
         ] {
-            let told = status(&asked(Version::HTTP_11, method, uri, &[("host", "a")]));
+            let actual = status(&build_request(
+                Version::HTTP_11,
+                method,
+                uri,
+                &[("host", "a")],
+            ));
             assert_eq!(
-                told.err().map(|(status, _)| status),
+                actual.err().map(|(status, _)| status),
                 expected,
                 "{method} {uri}"
             );

@@ -24,10 +24,10 @@ async fn start(
         name: "client",
         listener,
         tls: None,
-        demand: Demand::Nothing,
-        callers: Callers::default(),
+        client_auth: ClientAuth::Disabled,
+        origin_policy: OriginPolicy::default(),
         max_connections,
-        is_frugal: false,
+        is_low_memory: false,
         routes,
         connections,
         requests,
@@ -35,7 +35,7 @@ async fn start(
     (address, stop.clone(), tokio::spawn(server.run(stop)))
 }
 
-async fn ask(stream: &mut TcpStream) -> String {
+async fn send_get(stream: &mut TcpStream) -> String {
     stream
         .write_all(b"GET / HTTP/1.1\r\nhost: a\r\n\r\n")
         .await
@@ -46,23 +46,23 @@ async fn ask(stream: &mut TcpStream) -> String {
 }
 
 #[tokio::test]
-async fn a_connection_above_the_limit_is_told_so() {
+async fn connection_over_the_limit_gets_503() {
     let (address, _stop, _server) = start(
         1,
         Router::new().route("/", axum::routing::get(|| async { "hello" })),
     )
     .await;
     let mut first = TcpStream::connect(address).await.unwrap();
-    assert!(ask(&mut first).await.ends_with("hello"));
+    assert!(send_get(&mut first).await.ends_with("hello"));
     let mut second = TcpStream::connect(address).await.unwrap();
-    let answer = ask(&mut second).await;
+    let answer = send_get(&mut second).await;
     assert!(
         answer.starts_with("HTTP/1.1 503") && answer.contains("max-connections"),
         "{answer}"
     );
     drop((first, second));
     for _ in 0..100 {
-        if ask(&mut TcpStream::connect(address).await.unwrap())
+        if send_get(&mut TcpStream::connect(address).await.unwrap())
             .await
             .ends_with("hello")
         {
@@ -74,7 +74,7 @@ async fn a_connection_above_the_limit_is_told_so() {
 }
 
 #[tokio::test]
-async fn who_asks_nothing_loses_the_connection() {
+async fn connection_without_a_request_times_out() {
     let (address, _stop, _server) = start(
         8,
         Router::new().route("/", axum::routing::get(|| async { "hello" })),
@@ -84,21 +84,21 @@ async fn who_asks_nothing_loses_the_connection() {
     for begun in ["", "PRI * HT", "GET / HTTP/1.1\r\nhost:"] {
         let mut stream = TcpStream::connect(address).await.unwrap();
         stream.write_all(begun.as_bytes()).await.unwrap();
-        let ended = timeout(FIRST_HEAD * 10, stream.read(&mut [0])).await;
+        let ended = timeout(FIRST_HEADER_TIMEOUT * 10, stream.read(&mut [0])).await;
         let ended = ended.expect("the connection stays");
         assert!(matches!(ended, Ok(0) | Err(_)), "{begun:?}: {ended:?}");
     }
     let mut kept = TcpStream::connect(address).await.unwrap();
-    assert!(ask(&mut kept).await.ends_with("hello"));
-    tokio::time::sleep(FIRST_HEAD + Duration::from_millis(200)).await;
+    assert!(send_get(&mut kept).await.ends_with("hello"));
+    tokio::time::sleep(FIRST_HEADER_TIMEOUT + Duration::from_millis(200)).await;
     assert!(
-        ask(&mut kept).await.ends_with("hello"),
+        send_get(&mut kept).await.ends_with("hello"),
         "after a request the longer timeout applies"
     );
 }
 
 #[tokio::test]
-async fn what_is_no_request_is_answered_with_a_problem() {
+async fn unparsable_request_gets_problem_details() {
     let hello = Router::new().route("/", axum::routing::get(|| async { "hello" }));
     let (address, _stop, _server) = start(8, hello).await;
     let long = "a".repeat(70 << 10);
@@ -121,7 +121,7 @@ async fn what_is_no_request_is_answered_with_a_problem() {
         for asked_before in [false, true] {
             let mut stream = TcpStream::connect(address).await.unwrap();
             if asked_before {
-                assert!(ask(&mut stream).await.ends_with("hello"));
+                assert!(send_get(&mut stream).await.ends_with("hello"));
             }
             stream.write_all(head.as_bytes()).await.unwrap();
             let mut answer = String::new();
@@ -142,7 +142,7 @@ async fn what_is_no_request_is_answered_with_a_problem() {
     for asked_before in [false, true] {
         let mut stream = TcpStream::connect(address).await.unwrap();
         if asked_before {
-            assert!(ask(&mut stream).await.ends_with("hello"));
+            assert!(send_get(&mut stream).await.ends_with("hello"));
         }
         for part in ["HE", "AD / HTTP/1.1\r\n: no name\r\n\r\n"] {
             stream.write_all(part.as_bytes()).await.unwrap();
@@ -156,7 +156,7 @@ async fn what_is_no_request_is_answered_with_a_problem() {
 }
 
 #[tokio::test]
-async fn what_is_not_modified_has_no_length() {
+async fn not_modified_has_no_content_length() {
     let unmodified = axum::routing::get(|| async { StatusCode::NOT_MODIFIED });
     let (address, _stop, _server) = start(8, Router::new().route("/", unmodified)).await;
     for method in ["GET", "HEAD"] {
@@ -173,7 +173,7 @@ async fn what_is_not_modified_has_no_length() {
 }
 
 #[tokio::test]
-async fn an_answer_that_looks_like_a_refusal_of_hyper_is_left_alone() {
+async fn service_response_resembling_a_parse_error_is_unchanged() {
     const ALIKE: &str = "HTTP/1.1 400 Bad Request\r\ncontent-length: 0\r\n\r\n";
     let pieces = || async {
         let (mut sender, body) = tokio::io::duplex(1 << 10);
@@ -228,7 +228,7 @@ impl hyper::body::Body for Pieces {
 }
 
 #[tokio::test]
-async fn a_request_under_way_is_answered_before_the_end() {
+async fn in_flight_request_completes_during_shutdown() {
     let slow = axum::routing::get(|| async {
         tokio::time::sleep(Duration::from_millis(100)).await;
         "hello"
@@ -280,7 +280,7 @@ fn counted() -> (Router, Arc<AtomicUsize>) {
 /// The rules of RFC 9110 and 9112 on targets, Host, framing and ranges, as raw bytes. Each row is a MUST, or is rejected so
 /// that no MUST is violated.
 #[tokio::test]
-async fn a_request_that_says_something_else_than_it_seems_is_refused() {
+async fn ambiguous_requests_are_rejected() {
     let (routes, asked) = counted();
     let (address, _stop, _server) = start(8, routes).await;
     const SERVED: u16 = 200;
@@ -415,7 +415,7 @@ async fn a_request_that_says_something_else_than_it_seems_is_refused() {
 
 /// After conflicting framing headers or a rejected coding, the connection is not reused (RFC 9112, 6.1).
 #[tokio::test]
-async fn no_request_follows_one_whose_end_is_in_doubt() {
+async fn ambiguous_framing_closes_the_connection() {
     let (routes, asked) = counted();
     let (address, _stop, _server) = start(8, routes).await;
     for (framing, served) in [

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::conn::{Conn, Demand};
+use crate::conn::{ClientAuth, Conn};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -50,7 +50,7 @@ async fn talk(
     server: &Arc<Tls>,
     client: Option<&Arc<Tls>>,
     dialled: &str,
-    demand: Demand,
+    demand: ClientAuth,
 ) -> io::Result<()> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
@@ -77,7 +77,7 @@ async fn members_of_one_authority_talk() {
     let ca = authority("one");
     let (_a, server) = member("a.peers.test", &ca);
     let (_b, client) = member("b.peers.test", &ca);
-    talk(&server, Some(&client), "a.peers.test", Demand::Certificate)
+    talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
         .await
         .unwrap();
 }
@@ -88,7 +88,7 @@ async fn a_server_under_another_name_is_refused() {
     let (_a, server) = member("a.peers.test", &ca);
     let (_b, client) = member("b.peers.test", &ca);
     assert!(
-        talk(&server, Some(&client), "c.peers.test", Demand::Certificate)
+        talk(&server, Some(&client), "c.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
@@ -103,11 +103,11 @@ async fn a_client_of_another_authority_is_refused() {
     write(dir.path(), "b.peers.test", &other, &[&ca, &other]);
     let client = Arc::new(Tls::load(dir.path()).unwrap());
     assert!(
-        talk(&server, Some(&client), "a.peers.test", Demand::Certificate)
+        talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
-    talk(&server, Some(&client), "a.peers.test", Demand::Nothing)
+    talk(&server, Some(&client), "a.peers.test", ClientAuth::Disabled)
         .await
         .unwrap();
 }
@@ -116,7 +116,7 @@ async fn a_client_of_another_authority_is_refused() {
 async fn a_connection_without_tls_is_refused() {
     let (_a, server) = member("a.peers.test", &authority("one"));
     assert!(
-        talk(&server, None, "a.peers.test", Demand::Certificate)
+        talk(&server, None, "a.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
@@ -132,14 +132,14 @@ async fn a_new_authority_is_used_without_restart() {
     write(dir_a.path(), "a.peers.test", &new, &[&new]);
     assert!(server.reload_if_changed().unwrap());
     assert!(
-        talk(&server, Some(&client), "a.peers.test", Demand::Certificate)
+        talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
             .await
             .is_err()
     );
 
     write(dir_b.path(), "b.peers.test", &new, &[&new]);
     assert!(client.reload_if_changed().unwrap());
-    talk(&server, Some(&client), "a.peers.test", Demand::Certificate)
+    talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
         .await
         .unwrap();
 }
@@ -157,13 +157,13 @@ async fn a_half_written_rotation_keeps_the_old_certificates() {
     let error = server.reload_if_changed().unwrap_err();
     let is_key = matches!(
         error,
-        TlsError::Useless {
+        TlsError::Invalid {
             fault: Fault::Key(_),
             ..
         }
     );
     assert!(is_key, "{error}");
-    talk(&server, Some(&client), "a.peers.test", Demand::Certificate)
+    talk(&server, Some(&client), "a.peers.test", ClientAuth::Required)
         .await
         .unwrap();
     write(dir.path(), "a.peers.test", &ca, &[&ca]);
@@ -174,7 +174,7 @@ async fn a_half_written_rotation_keeps_the_old_certificates() {
 }
 
 #[test]
-fn errors_name_the_file_and_the_way_out() {
+fn errors_name_the_file_and_the_fix() {
     let dir = tempfile::tempdir().unwrap();
     let say = |dir: &Path| Tls::load(dir).unwrap_err().to_string();
     assert!(
@@ -218,7 +218,7 @@ async fn a_silent_client_does_not_hold_a_handshake() {
     let (tcp, _) = listener.accept().await.unwrap();
     let begun = std::time::Instant::now();
     assert!(
-        Conn::accept(tcp, Some(&server), Demand::Certificate)
+        Conn::accept(tcp, Some(&server), ClientAuth::Required)
             .await
             .is_err()
     );
@@ -231,17 +231,17 @@ fn a_certificate_that_does_not_name_the_member_is_refused_while_the_old_one_serv
     let ca = authority("one");
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "a.peers.test", &ca, &[&ca]);
-    let tls = Tls::of_member(dir.path(), &["a.peers.test"]).unwrap();
+    let tls = Tls::load_for_names(dir.path(), &["a.peers.test"]).unwrap();
     assert_eq!(tls.problem(), None);
     write(dir.path(), "elsewhere.test", &ca, &[&ca]);
     let error = tls.reload_if_changed().unwrap_err().to_string();
     assert!(error.contains("lacks a.peers.test"), "{error}");
-    let again = Tls::of_member(dir.path(), &["a.peers.test"]).unwrap_err();
+    let again = Tls::load_for_names(dir.path(), &["a.peers.test"]).unwrap_err();
     assert_eq!(again.to_string(), error, "so would a start");
 }
 
 #[test]
-fn what_will_hurt_later_is_told_and_measured() {
+fn expiry_is_reported_and_exported() {
     let ca = authority("one");
     let dir = tempfile::tempdir().unwrap();
     let lasting = |seconds: i64| {
@@ -267,7 +267,7 @@ fn what_will_hurt_later_is_told_and_measured() {
         "{problem:?}"
     );
     let registry = crate::metrics::registry("K", "1").unwrap();
-    measure(&tls, &registry).unwrap();
+    register_expiry_metric(&tls, &registry).unwrap();
     let text = crate::metrics::text(&registry).unwrap();
     assert!(
         text.contains("\nquorate_certificate_remaining_seconds 86"),

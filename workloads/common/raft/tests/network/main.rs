@@ -3,16 +3,16 @@
 //! the group must make progress. `SEEDS=n` runs more seeds, and `SEED=n` runs one.
 #![allow(clippy::unwrap_used)]
 
+mod checker;
 #[path = "../support/mod.rs"]
 mod support;
-mod truth;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use checker::Reached;
 #[cfg(feature = "planted-bugs")]
 use quorate_raft::{Bug, plant};
-use truth::Reached;
 use world::World;
 
 fn run(seed: u64) -> Reached {

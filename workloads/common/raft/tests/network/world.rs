@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_raft::*;
 
+use crate::checker::{Reached, SafetyChecker};
 use crate::support::*;
-use crate::truth::{Reached, Truth};
 
 #[derive(Clone, Copy)]
 enum Act {
@@ -77,7 +77,7 @@ pub struct World {
     cut: Option<MemberId>,
     /// The highest index committed anywhere when each read began.
     reads: BTreeMap<(MemberId, Ticket), Index>,
-    truth: Truth,
+    checker: SafetyChecker,
     pub reached: Reached,
     tickets: Ticket,
     /// From one entry per append to all there are.
@@ -112,14 +112,14 @@ impl World {
             network: Vec::new(),
             cut: None,
             reads: BTreeMap::new(),
-            truth: Truth::default(),
+            checker: SafetyChecker::default(),
             reached: Reached::default(),
             tickets: 0,
             max_append_bytes,
             pass_ms,
         };
         let first = Payload::Configuration(disk.state.meta.configuration.clone());
-        world.truth.entries.insert((0, 0), (first, 0));
+        world.checker.entries.insert((0, 0), (first, 0));
         for id in voters {
             world.disks.insert(MemberId(id), disk.clone());
             world.start(MemberId(id));
@@ -182,14 +182,14 @@ impl World {
         } else if raft.last_index() < before.2 {
             self.reached.truncations += 1;
         }
-        self.judge(id, effects);
+        self.check_effects(id, effects);
     }
 
-    fn judge(&mut self, id: MemberId, effects: Vec<Effect>) {
+    fn check_effects(&mut self, id: MemberId, effects: Vec<Effect>) {
         let member = self.members.get(&id).and_then(Option::as_ref).unwrap();
         for effect in effects {
             match effect {
-                Effect::Write(write) => self.truth.write(member, &write),
+                Effect::Write(write) => self.checker.write(member, &write),
                 Effect::Send {
                     to,
                     message,
@@ -197,7 +197,7 @@ impl World {
                 } => self.network.push((id, to, message)),
                 Effect::Apply(entries) => {
                     self.reached.commits += entries.len() as u64;
-                    entries.iter().for_each(|entry| self.truth.apply(entry));
+                    entries.iter().for_each(|entry| self.checker.apply(entry));
                 }
                 Effect::Read { ticket, index } => {
                     let least = self
@@ -211,18 +211,20 @@ impl World {
                     self.reached.reads += 1;
                 }
                 Effect::Changed => {
-                    self.truth.configure(&member.raft);
+                    self.checker.configure(&member.raft);
                     self.reached.joints += u64::from(member.raft.is_joint());
                     if member.raft.role() == Role::Leader {
                         self.reached.leaders += 1;
-                        self.truth.lead(&member.raft);
+                        self.checker.lead(&member.raft);
                     }
                 }
                 Effect::Refused { ticket, .. } => drop(self.reads.remove(&(id, ticket))),
-                Effect::Transferred { handover, .. } => {
-                    self.reached.transfers += u64::from(handover == Handover::Done);
+                Effect::Transferred {
+                    outcome: handover, ..
+                } => {
+                    self.reached.transfers += u64::from(handover == TransferOutcome::Done);
                 }
-                Effect::Forgot { index } => {
+                Effect::LostAckedEntry { index } => {
                     panic!("{id:?} lost {index}: no disk here loses what was synced")
                 }
                 Effect::NeedSnapshot { .. } | Effect::Send { .. } | Effect::Proposed { .. } => {}
@@ -289,7 +291,7 @@ impl World {
         }
     }
 
-    fn someone(&mut self) -> MemberId {
+    fn random_member(&mut self) -> MemberId {
         let ids: Vec<MemberId> = self.members.keys().copied().collect();
         ids[self.rng.usize(0..ids.len())]
     }
@@ -322,7 +324,8 @@ impl World {
     fn read(&mut self, id: MemberId) {
         let ticket = self.ticket();
         if self.member(id).is_some() {
-            self.reads.insert((id, ticket), self.truth.last_committed());
+            self.reads
+                .insert((id, ticket), self.checker.last_committed());
             self.round(id, vec![Input::Read { ticket }]);
         }
     }
@@ -386,7 +389,7 @@ impl World {
     }
 
     fn act(&mut self, act: Act) {
-        let (id, leader) = (self.someone(), self.leader());
+        let (id, leader) = (self.random_member(), self.leader());
         let at = self.rng.usize(0..self.network.len().max(1));
         match act {
             Act::Deliver | Act::Lose | Act::Repeat if self.network.is_empty() => {}
@@ -423,7 +426,7 @@ impl World {
 
     fn report_applied(&mut self, id: MemberId) {
         if let Some(member) = self.member(id) {
-            let applied = member.raft.handed_out();
+            let applied = member.raft.applying();
             member.step(Input::Applied(applied));
         }
     }

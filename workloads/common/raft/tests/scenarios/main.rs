@@ -57,7 +57,7 @@ fn play(text: &str) -> String {
 const FOLDER: &str = "tests/scenarios";
 
 #[test]
-fn every_scenario_gives_the_trace_that_is_written_down() {
+fn every_scenario_matches_its_expected_trace() {
     let rewrite = std::env::var_os("REWRITE").is_some();
     let mut paths: Vec<_> = std::fs::read_dir(FOLDER)
         .unwrap()

@@ -125,7 +125,7 @@ impl Script {
                 self.slow.remove(&member(id));
                 self.round(member(id), vec![]);
             }
-            ["unfit", id] => self.round(member(id), vec![Input::StandLast(true)]),
+            ["unfit", id] => self.round(member(id), vec![Input::DeferCampaign(true)]),
             ["stall", id] => drop(self.stalled.insert(member(id))),
             ["resume", id] => {
                 self.stalled.remove(&member(id));
@@ -341,9 +341,9 @@ impl Script {
             .flat_map(|input| member.step(input))
             .collect();
         effects.extend(member.flush());
-        self.judge(id, effects);
+        self.trace_effects(id, effects);
         let member = self.members.get_mut(&id).unwrap();
-        let applied = member.raft.handed_out();
+        let applied = member.raft.applying();
         if !self.stalled.contains(&id) {
             member.step(Input::Applied(applied));
         }
@@ -365,7 +365,7 @@ impl Script {
         self.round(id, vec![Input::Written(write)]);
     }
 
-    fn judge(&mut self, id: MemberId, effects: Vec<Effect>) {
+    fn trace_effects(&mut self, id: MemberId, effects: Vec<Effect>) {
         let (me, slow) = (id.0, self.slow.contains(&id));
         for effect in effects {
             match effect {
@@ -403,13 +403,13 @@ impl Script {
                     self.say(&format!("{me} refuses read {ticket}: {reason}"));
                 }
                 Effect::Refused { reason, .. } => self.say(&format!("{me} refuses: {reason}")),
-                Effect::Transferred { handover, .. } => {
-                    let handover = match handover {
-                        Handover::Done => "done",
-                        Handover::Failed => "failed",
-                        Handover::Unknown => "unknown",
+                Effect::Transferred { outcome, .. } => {
+                    let outcome = match outcome {
+                        TransferOutcome::Done => "done",
+                        TransferOutcome::Failed => "failed",
+                        TransferOutcome::Unknown => "unknown",
                     };
-                    self.say(&format!("{me}: transfer {handover}"));
+                    self.say(&format!("{me}: transfer {outcome}"));
                 }
                 Effect::NeedSnapshot { to, at_least } => {
                     self.say(&format!(
@@ -417,7 +417,7 @@ impl Script {
                         to.0
                     ));
                 }
-                Effect::Forgot { index } => {
+                Effect::LostAckedEntry { index } => {
                     self.say(&format!("{me} has lost {index}, which it had acknowledged"));
                 }
                 Effect::Changed => self.changed(id),

@@ -73,11 +73,7 @@ pub fn show(message: &Message) -> String {
             last_term,
             transfer,
         } => {
-            let why = if *transfer {
-                ", for a transfer"
-            } else {
-                ""
-            };
+            let why = if *transfer { ", for a transfer" } else { "" };
             format!(
                 "{}vote? log ends {last_index}@{last_term}{why}",
                 if *pre { "pre-" } else { "" }

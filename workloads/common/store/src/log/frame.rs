@@ -39,7 +39,7 @@ pub(super) fn frame_len(records: &[&[u8]]) -> Result<u64, LogError> {
 /// Appends to `out` a frame whose checksums are bound to `position`.
 pub(super) fn encode(
     out: &mut Vec<u8>,
-    place: Position,
+    position: Position,
     durable: u64,
     records: &[&[u8]],
 ) -> Result<(), LogError> {
@@ -51,31 +51,31 @@ pub(super) fn encode(
         out.extend_from_slice(record);
     }
     let body_len = (out.len() - start) as u64 - HEADER;
-    let body_crc = checksum(place, &out[start + HEADER as usize..]);
+    let body_crc = checksum(position, &out[start + HEADER as usize..]);
     out.resize(start + total as usize, 0);
     let head = &mut out[start..start + HEADER as usize];
     head[..4].copy_from_slice(&MAGIC);
     head[8..12].copy_from_slice(&(body_len as u32).to_le_bytes());
     head[12..16].copy_from_slice(&body_crc.to_le_bytes());
     head[16..24].copy_from_slice(&durable.to_le_bytes());
-    let head_crc = checksum(place, &head[8..24]);
+    let head_crc = checksum(position, &head[8..24]);
     head[4..8].copy_from_slice(&head_crc.to_le_bytes());
     Ok(())
 }
 
 /// Decodes the frame at `position` in the segment's `bytes`, if it is intact.
-pub(super) fn decode(bytes: &[u8], place: Position) -> Option<Frame<'_>> {
-    let rest = bytes.get(usize::try_from(place.offset).ok()?..)?;
+pub(super) fn decode(bytes: &[u8], position: Position) -> Option<Frame<'_>> {
+    let rest = bytes.get(usize::try_from(position.offset).ok()?..)?;
     let head = rest.get(..HEADER as usize)?;
-    if head[..4] != MAGIC || checksum(place, &head[8..24]) != le32(&head[4..8]) {
+    if head[..4] != MAGIC || checksum(position, &head[8..24]) != le32(&head[4..8]) {
         return None;
     }
     let body_len = le32(&head[8..12]) as usize;
     let body = rest.get(HEADER as usize..)?.get(..body_len)?;
-    if checksum(place, body) != le32(&head[12..16]) {
+    if checksum(position, body) != le32(&head[12..16]) {
         return None;
     }
-    let next = (place.offset + HEADER + body_len as u64).next_multiple_of(ALIGN);
+    let next = (position.offset + HEADER + body_len as u64).next_multiple_of(ALIGN);
     Some(Frame {
         durable: le64(&head[16..24]),
         body,
@@ -102,10 +102,10 @@ pub(super) fn records(mut body: &[u8]) -> impl Iterator<Item = Result<&[u8], Str
     })
 }
 
-fn checksum(place: Position, data: &[u8]) -> u32 {
+fn checksum(position: Position, data: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
-    hasher.update(&place.segment.to_le_bytes());
-    hasher.update(&place.offset.to_le_bytes());
+    hasher.update(&position.segment.to_le_bytes());
+    hasher.update(&position.offset.to_le_bytes());
     hasher.update(data);
     hasher.finalize()
 }
@@ -114,20 +114,20 @@ fn checksum(place: Position, data: &[u8]) -> u32 {
 mod tests {
     use super::*;
 
-    fn encoded(place: Position, records: &[&[u8]]) -> Vec<u8> {
-        let mut out = vec![0; place.offset as usize];
-        encode(&mut out, place, 7, records).unwrap();
+    fn encoded(position: Position, records: &[&[u8]]) -> Vec<u8> {
+        let mut out = vec![0; position.offset as usize];
+        encode(&mut out, position, 7, records).unwrap();
         out
     }
 
     #[test]
-    fn what_was_encoded_comes_back() {
-        let place = Position {
+    fn frames_round_trip() {
+        let position = Position {
             segment: 3,
             offset: 40,
         };
-        let bytes = encoded(place, &[b"one", b"", b"three"]);
-        let frame = decode(&bytes, place).unwrap();
+        let bytes = encoded(position, &[b"one", b"", b"three"]);
+        let frame = decode(&bytes, position).unwrap();
         let found: Vec<&[u8]> = records(frame.body).map(Result::unwrap).collect();
         assert_eq!(found, [&b"one"[..], b"", b"three"]);
         assert_eq!((frame.durable, frame.next), (7, bytes.len() as u64));
@@ -139,11 +139,11 @@ mod tests {
 
     #[test]
     fn a_frame_is_valid_only_where_it_was_written() {
-        let place = Position {
+        let position = Position {
             segment: 3,
             offset: 40,
         };
-        let bytes = encoded(place, &[b"stale"]);
+        let bytes = encoded(position, &[b"stale"]);
         assert!(
             decode(
                 &bytes,
@@ -170,15 +170,15 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_is_seen_except_in_padding() {
-        let place = Position {
+        let position = Position {
             segment: 1,
             offset: 0,
         };
-        let bytes = encoded(place, &[b"some record"]);
+        let bytes = encoded(position, &[b"some record"]);
         for bit in 0..(HEADER as usize + 4 + 11) * 8 {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
-            assert!(decode(&damaged, place).is_none(), "bit {bit}");
+            assert!(decode(&damaged, position).is_none(), "bit {bit}");
         }
     }
 

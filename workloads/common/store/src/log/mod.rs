@@ -22,8 +22,8 @@
 mod frame;
 mod newest;
 mod recover;
+mod recovery_point;
 mod segment;
-mod synced;
 #[cfg(test)]
 mod tests;
 
@@ -36,7 +36,7 @@ use rustix::io::Errno;
 use crate::fs::{Disk, File};
 
 pub use newest::NEWEST;
-pub use synced::Synced;
+pub use recovery_point::RecoveryPointFile;
 
 /// Options of a [`SegmentLog`].
 #[derive(Clone, Debug)]
@@ -124,7 +124,7 @@ pub struct TornTail {
     /// Bytes from there to the last one that was not zero.
     pub bytes: u64,
     /// The number of intact batches in the tail. A disk may write out of order.
-    pub whole: u64,
+    pub intact_batches: u64,
 }
 
 /// Receives each record with its segment number during recovery. An error rejects the record as corrupt.
@@ -150,7 +150,7 @@ pub struct SegmentLog {
     proven: u64,
     /// Bytes in each segment.
     sizes: BTreeMap<u64, u64>,
-    synced: synced::Synced,
+    recovery_point: recovery_point::RecoveryPointFile,
     poisoned: bool,
     buffer: Vec<u8>,
 }
@@ -177,7 +177,7 @@ impl SegmentLog {
         records: &[&[u8]],
         checkpoint: &mut dyn FnMut() -> Vec<Vec<u8>>,
     ) -> Result<u64, LogError> {
-        self.live()?;
+        self.check_not_poisoned()?;
         if records.is_empty() {
             return Ok(self.current);
         }
@@ -191,7 +191,7 @@ impl SegmentLog {
 
     /// Makes everything appended so far durable.
     pub fn sync(&mut self) -> Result<(), LogError> {
-        self.live()?;
+        self.check_not_poisoned()?;
         if self.durable == self.end {
             return Ok(());
         }
@@ -199,7 +199,7 @@ impl SegmentLog {
         self.check(synced)?;
         self.durable = self.end;
         self.proven = self.claimed;
-        let noted = self.synced.note(self.position());
+        let noted = self.recovery_point.record(self.position());
         self.check_log(noted)
     }
 
@@ -207,7 +207,7 @@ impl SegmentLog {
     pub fn roll(&mut self, checkpoint: &[Vec<u8>]) -> Result<u64, LogError> {
         self.sync()?;
         let number = self.current + 1;
-        let made = segment::make(
+        let made = segment::create(
             &self.disk,
             &self.dir,
             &self.options,
@@ -226,7 +226,7 @@ impl SegmentLog {
 
     /// Removes all segments below `segment`, the current one excepted.
     pub fn drop_below(&mut self, segment: u64) -> Result<(), LogError> {
-        self.live()?;
+        self.check_not_poisoned()?;
         let old: Vec<u64> = self
             .sizes
             .range(..segment.min(self.current))
@@ -295,14 +295,14 @@ impl SegmentLog {
     }
 
     fn write_frame(&mut self, records: &[&[u8]]) -> Result<(), LogError> {
-        self.live()?;
+        self.check_not_poisoned()?;
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
-        let place = Position {
+        let position = Position {
             segment: self.current,
             offset: self.end,
         };
-        let written = frame::encode(&mut buffer, place, self.durable, records).and_then(|()| {
+        let written = frame::encode(&mut buffer, position, self.durable, records).and_then(|()| {
             self.file
                 .write_at(self.end, &buffer)
                 .map_err(|source| self.io(source))
@@ -316,7 +316,7 @@ impl SegmentLog {
         Ok(())
     }
 
-    fn live(&self) -> Result<(), LogError> {
+    fn check_not_poisoned(&self) -> Result<(), LogError> {
         if self.poisoned {
             Err(LogError::Poisoned)
         } else {

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::segment::{self, Header};
 use super::{
-    LogError, LogOptions, Position, Recovered, SegmentLog, TornTail, Visit, frame, newest, synced,
+    LogError, LogOptions, Position, Recovered, SegmentLog, TornTail, Visit, frame, newest,
+    recovery_point,
 };
 use crate::fs::{Disk, File};
 use crate::planted::planted;
@@ -34,7 +35,7 @@ pub(super) fn open(
         sizes.insert(*number, end);
         last = Some((*number, segment));
     }
-    let (mut synced, reached) = synced::Synced::open(&disk, &dir)?;
+    let (mut synced, reached) = recovery_point::RecoveryPointFile::open(&disk, &dir)?;
     let end = last
         .as_ref()
         .map_or(Position::default(), |(segment, _)| Position {
@@ -53,13 +54,16 @@ pub(super) fn open(
         });
     }
     let (current, open) = match last {
-        Some((number, segment)) => (number, segment.settle(sizes[&number], &mut recovered)?),
-        None => (1, segment::make(&disk, &dir, &options, 1, 0, &[])?),
+        Some((number, segment)) => (
+            number,
+            segment.finish_recovery(sizes[&number], &mut recovered)?,
+        ),
+        None => (1, segment::create(&disk, &dir, &options, 1, 0, &[])?),
     };
     if newest != Some(current) {
         newest::write(&*disk, &dir, current)?;
     }
-    synced.note(Position {
+    synced.record(Position {
         segment: current,
         offset: open.end,
     })?;
@@ -76,7 +80,7 @@ pub(super) fn open(
         claimed: open.claimed,
         proven: open.claimed,
         sizes,
-        synced,
+        recovery_point: synced,
         poisoned: false,
         buffer: Vec::new(),
     };
@@ -148,7 +152,7 @@ struct Segment {
     /// The highest durable offset that an intact frame records.
     claimed: u64,
     /// The number of intact frames after the first damaged one.
-    whole: u64,
+    intact_frames: u64,
 }
 
 impl Segment {
@@ -172,7 +176,7 @@ impl Segment {
             bytes,
             first: 0,
             claimed: 0,
-            whole: 0,
+            intact_frames: 0,
         };
         if len < header.allocated || read as u64 != len {
             return Err(segment.corrupt(
@@ -207,9 +211,9 @@ impl Segment {
         if at == segment::HEADER {
             return Err(self.corrupt(at, "the checkpoint cannot be read".to_owned()));
         }
-        if let Some(witness) = self.witness(at) {
+        if let Some(proof) = self.find_sync_proof(at) {
             let why = format!(
-                "a batch that was synced cannot be read (the batch at {witness} says that it was)"
+                "a batch that was synced cannot be read (the batch at {proof} says that it was)"
             );
             return Err(self.corrupt(at, why));
         }
@@ -257,7 +261,7 @@ impl Segment {
     }
 
     /// Finds an intact frame after `at` that proves the segment was durable beyond `at`.
-    fn witness(&mut self, at: u64) -> Option<u64> {
+    fn find_sync_proof(&mut self, at: u64) -> Option<u64> {
         let mut offset = at;
         loop {
             offset += frame::ALIGN;
@@ -273,14 +277,18 @@ impl Segment {
             );
             match frame {
                 Some(frame) if frame.durable > at => return Some(offset),
-                Some(_) => self.whole += 1,
+                Some(_) => self.intact_frames += 1,
                 None => {}
             }
         }
     }
 
     /// Makes the replayed frames durable and zeroes everything after them, before any append.
-    fn settle(mut self, end: u64, recovered: &mut Recovered) -> Result<segment::Open, LogError> {
+    fn finish_recovery(
+        mut self,
+        end: u64,
+        recovered: &mut Recovered,
+    ) -> Result<segment::Open, LogError> {
         let garbage = self
             .bytes
             .iter()
@@ -293,7 +301,7 @@ impl Segment {
                     offset: end,
                 },
                 bytes: garbage - end,
-                whole: self.whole,
+                intact_batches: self.intact_frames,
             });
         }
         let io = |source| LogError::Io {
@@ -316,11 +324,11 @@ impl Segment {
             end
         };
         while at < garbage {
-            let piece = (garbage - at).min(zeros.len() as u64);
+            let len_to_zero = (garbage - at).min(zeros.len() as u64);
             self.file
-                .write_at(at, &zeros[..piece as usize])
+                .write_at(at, &zeros[..len_to_zero as usize])
                 .map_err(io)?;
-            at += piece;
+            at += len_to_zero;
         }
         self.file.sync().map_err(io)?;
         Ok(segment::Open {

@@ -22,7 +22,7 @@ const MAGIC: [u8; 8] = *b"QUORATEL";
 const VERSION: u32 = 1;
 const SUFFIX: &str = ".log";
 /// On a nearly full disk, a segment may be smaller by up to this factor.
-const SMALLEST: u64 = 64;
+const MAX_SHRINK_FACTOR: u64 = 64;
 /// The temporary name of a segment being created. Recovery deletes it.
 pub(super) const UNFINISHED: &str = "next.tmp";
 
@@ -101,7 +101,7 @@ fn checksum(head: &[u8; HEADER as usize]) -> u32 {
 
 /// Creates a segment. The header and checkpoint are durable before the rename, and the name is durable before use.
 /// Any later damage to them is therefore corruption and never a torn write.
-pub(super) fn make(
+pub(super) fn create(
     disk: &Disk,
     dir: &Path,
     options: &LogOptions,
@@ -111,9 +111,9 @@ pub(super) fn make(
 ) -> Result<Open, LogError> {
     let records: Vec<&[u8]> = checkpoint.iter().map(Vec::as_slice).collect();
     // Leave room for several checkpoints, or a large one would make every batch roll a new segment.
-    let several = 4 * (HEADER + frame::frame_len(&records)?);
-    let least = several.max(options.segment_bytes / SMALLEST);
-    let mut allocated = several.max(options.segment_bytes);
+    let checkpoint_room = 4 * (HEADER + frame::frame_len(&records)?);
+    let min_size = checkpoint_room.max(options.segment_bytes / MAX_SHRINK_FACTOR);
+    let mut allocated = checkpoint_room.max(options.segment_bytes);
     let temporary = dir.join(UNFINISHED);
     loop {
         let header = Header {
@@ -139,8 +139,8 @@ pub(super) fn make(
                 });
             }
             // A member that is low on space refuses client writes, but must still vote and replicate.
-            Err(full) if full.kind() == io::ErrorKind::StorageFull && allocated > least => {
-                allocated = (allocated / 4).max(least);
+            Err(full) if full.kind() == io::ErrorKind::StorageFull && allocated > min_size => {
+                allocated = (allocated / 4).max(min_size);
             }
             Err(source) => {
                 return Err(LogError::Io {

@@ -1,4 +1,4 @@
-mod lives;
+mod random_crashes;
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -45,7 +45,7 @@ fn records(seen: &Seen) -> Vec<&[u8]> {
 }
 
 #[test]
-fn what_was_appended_comes_back_in_order() {
+fn records_are_recovered_in_order() {
     let disk = MemFs::default();
     let (mut log, _, seen) = open(&disk).unwrap();
     assert!(seen.is_empty());
@@ -118,11 +118,7 @@ fn a_failed_sync_poisons_and_a_restart_does_not_trust_the_page_cache() {
     assert_eq!(records(&seen), [b"a"], "the page cache still has it");
     disk.crash(&mut fastrand::Rng::with_seed(3));
     let (_, _, seen) = open(&disk).unwrap();
-    assert_eq!(
-        records(&seen),
-        [b"a"],
-        "a recovered record must be durable"
-    );
+    assert_eq!(records(&seen), [b"a"], "a recovered record must be durable");
 }
 
 #[test]
@@ -164,11 +160,14 @@ fn a_disk_without_room_for_a_whole_segment_gets_a_smaller_one() {
     let (mut log, _) = reopen().unwrap();
     assert_eq!(*seen.borrow(), [b"taken".to_vec()]);
     disk.fail_after(Some(10_000));
-    assert!(log.roll(&[]).is_err(), "the smallest segment does not fit either");
+    assert!(
+        log.roll(&[]).is_err(),
+        "the smallest segment does not fit either"
+    );
 }
 
 #[test]
-fn left_overs_of_a_torn_tail_never_come_back() {
+fn frames_behind_a_torn_tail_never_reappear() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     append(&mut log, &[b"kept"]);
@@ -199,7 +198,7 @@ fn left_overs_of_a_torn_tail_never_come_back() {
 }
 
 #[test]
-fn damage_that_a_later_batch_disproves_is_corruption() {
+fn damage_before_a_later_synced_batch_is_corruption() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     append(&mut log, &[b"first"]);
@@ -219,7 +218,7 @@ fn damage_that_a_later_batch_disproves_is_corruption() {
 }
 
 #[test]
-fn a_closed_log_tells_all_damage() {
+fn closed_log_detects_all_corruption() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     append(&mut log, &[b"one", b"two"]);
@@ -246,7 +245,7 @@ fn a_closed_log_tells_all_damage() {
 }
 
 #[test]
-fn missing_and_foreign_files_are_told() {
+fn missing_and_misnamed_segments_are_detected() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     for _ in 0..3 {
@@ -271,7 +270,7 @@ fn missing_and_foreign_files_are_told() {
 }
 
 #[test]
-fn the_loss_of_the_last_segments_is_told() {
+fn lost_last_segments_are_detected() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     append(&mut log, &[b"one"]);
@@ -292,7 +291,7 @@ fn the_loss_of_the_last_segments_is_told() {
 }
 
 #[test]
-fn the_loss_of_the_file_that_names_the_newest_segment_is_told() {
+fn lost_newest_file_is_detected() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     log.roll(&[]).unwrap();
@@ -302,7 +301,7 @@ fn the_loss_of_the_file_that_names_the_newest_segment_is_told() {
 }
 
 #[test]
-fn the_loss_of_what_was_synced_last_is_told_though_a_torn_write_looks_the_same() {
+fn recovery_point_detects_a_lost_synced_tail() {
     for whole_end in [true, false] {
         let disk = MemFs::default();
         let (mut log, ..) = open(&disk).unwrap();
@@ -333,7 +332,7 @@ fn the_loss_of_what_was_synced_last_is_told_though_a_torn_write_looks_the_same()
 }
 
 #[test]
-fn a_file_that_says_less_or_nothing_of_what_was_synced_is_no_damage() {
+fn stale_or_missing_recovery_point_is_not_corruption() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     append(&mut log, &[b"one"]);
@@ -355,7 +354,7 @@ fn a_file_that_says_less_or_nothing_of_what_was_synced_is_no_damage() {
 /// Crashes at any write, sync or rename of a roll, and again after another append. All synced records survive, and the
 /// loss of the last segment is detected.
 #[test]
-fn a_crash_amid_a_roll_leaves_a_log_whose_last_segment_is_known() {
+fn crash_during_roll_keeps_the_last_segment_known() {
     let (mut rolled, mut not) = (0, 0);
     for seed in 0..400 {
         let mut rng = fastrand::Rng::with_seed(seed);
@@ -391,7 +390,7 @@ fn a_crash_amid_a_roll_leaves_a_log_whose_last_segment_is_known() {
 }
 
 #[test]
-fn a_roll_goes_on_only_when_the_new_segment_is_known_by_its_number() {
+fn roll_succeeds_only_after_the_newest_file_is_written() {
     for room in 0.. {
         let disk = MemFs::default();
         let (mut log, ..) = open(&disk).unwrap();
@@ -411,7 +410,7 @@ fn a_roll_goes_on_only_when_the_new_segment_is_known_by_its_number() {
 }
 
 #[test]
-fn a_shortened_file_is_told() {
+fn truncated_segment_file_is_detected() {
     let disk = MemFs::default();
     let (mut log, ..) = open(&disk).unwrap();
     append(&mut log, &[b"one"]);

@@ -71,7 +71,7 @@ impl Content {
         self.pending.clear();
     }
 
-    pub(super) fn spoil(&mut self, offset: u64) -> bool {
+    pub(super) fn mark_bad_sector(&mut self, offset: u64) -> bool {
         let is_there = offset < self.durable_len();
         if is_there {
             self.bad.insert(offset / SECTOR);

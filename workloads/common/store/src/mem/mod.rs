@@ -1,7 +1,7 @@
 //! A simulated disk that tracks which writes are durable and supports fault injection.
 
 mod content;
-mod names;
+mod dir_tree;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::fs::{File, FileSystem};
 use content::Content;
-use names::{InodeId, Names};
+use dir_tree::{DirTree, InodeId};
 
 /// A disk in memory, shared by its clones. Deterministic: a [`MemFs::crash`] draws from the caller's generator only.
 ///
@@ -23,9 +23,9 @@ pub struct MemFs {
 }
 
 struct Inner {
-    names: Names<Content>,
+    names: DirTree<Content>,
     /// Incremented by each crash or kill, which invalidates older file handles.
-    life: u64,
+    generation: u64,
     available: u64,
     /// How many more bytes can be written before the disk is full.
     room: Option<u64>,
@@ -45,8 +45,8 @@ pub struct DiskCounters {
 impl Default for Inner {
     fn default() -> Self {
         Inner {
-            names: Names::default(),
-            life: 0,
+            names: DirTree::default(),
+            generation: 0,
             available: 1 << 40,
             room: None,
             failing_syncs: 0,
@@ -61,27 +61,27 @@ impl MemFs {
         let mut inner = self.lock();
         inner.names.crash(rng);
         inner.names.each_file(|content| content.crash(rng));
-        inner.life += 1;
+        inner.generation += 1;
         inner.room = None;
         inner.failing_syncs = 0;
     }
 
     /// Simulates a process kill. All writes remain visible, synced or not, and open handles become invalid.
     pub fn kill(&self) {
-        self.lock().life += 1;
+        self.lock().generation += 1;
     }
 
     /// Flips a bit (0 to 7) of a durable byte. False if the file has no such durable byte.
     pub fn flip(&self, path: &Path, offset: u64, bit: u8) -> bool {
-        self.harm(path, |content| content.flip(offset, bit))
+        self.inject(path, |content| content.flip(offset, bit))
     }
 
     /// Makes the sector of a durable byte permanently unreadable. False if the file has no such byte.
-    pub fn spoil(&self, path: &Path, offset: u64) -> bool {
-        self.harm(path, |content| content.spoil(offset))
+    pub fn mark_bad_sector(&self, path: &Path, offset: u64) -> bool {
+        self.inject(path, |content| content.mark_bad_sector(offset))
     }
 
-    fn harm(&self, path: &Path, act: impl FnOnce(&mut Content) -> bool) -> bool {
+    fn inject(&self, path: &Path, act: impl FnOnce(&mut Content) -> bool) -> bool {
         let mut inner = self.lock();
         let inode = inner.names.file(path).ok();
         let content = inode.and_then(|inode| inner.names.content(inode));
@@ -124,11 +124,11 @@ impl MemFs {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn handle(&self, inode: InodeId, life: u64) -> Box<dyn File> {
+    fn handle(&self, inode: InodeId, generation: u64) -> Box<dyn File> {
         Box::new(MemFile {
             disk: self.clone(),
             inode,
-            life,
+            generation,
         })
     }
 }
@@ -145,13 +145,13 @@ impl FileSystem for MemFs {
     fn create(&self, path: &Path) -> io::Result<Box<dyn File>> {
         let mut inner = self.lock();
         let inode = inner.names.create(path, Content::default())?;
-        Ok(self.handle(inode, inner.life))
+        Ok(self.handle(inode, inner.generation))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn File>> {
         let inner = self.lock();
         let inode = inner.names.file(path)?;
-        Ok(self.handle(inode, inner.life))
+        Ok(self.handle(inode, inner.generation))
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
@@ -190,13 +190,13 @@ impl FileSystem for MemFs {
 struct MemFile {
     disk: MemFs,
     inode: InodeId,
-    life: u64,
+    generation: u64,
 }
 
 impl MemFile {
     fn with<T>(&self, act: impl FnOnce(&mut Inner, InodeId) -> io::Result<T>) -> io::Result<T> {
         let mut inner = self.disk.lock();
-        if inner.life != self.life {
+        if inner.generation != self.generation {
             return Err(io::Error::other("the file was opened before a crash"));
         }
         act(&mut inner, self.inode)

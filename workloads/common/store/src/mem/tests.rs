@@ -185,7 +185,7 @@ fn faults_come_when_asked_for() {
     disk.kill();
     assert!(file.sync().is_err());
     assert_eq!(content(&disk, "f"), b"xxz");
-    assert!(disk.spoil(Path::new("f"), 1) && !disk.spoil(Path::new("f"), 3));
+    assert!(disk.mark_bad_sector(Path::new("f"), 1) && !disk.mark_bad_sector(Path::new("f"), 3));
     let file = disk.open(Path::new("f")).unwrap();
     let refused = file.read_at(0, &mut [0]).unwrap_err();
     assert_eq!(refused.raw_os_error(), Some(5));

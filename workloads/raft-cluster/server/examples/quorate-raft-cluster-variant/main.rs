@@ -1,7 +1,7 @@
 //! Variant builds of the member for tests: a next version to upgrade to, broken versions that a rollout must stop at, and one
 //! without fsync, to show that the power-loss test detects lost writes.
 
-mod answers;
+mod middleware;
 mod no_sync;
 
 use std::process::ExitCode;
@@ -24,25 +24,25 @@ fn main() -> ExitCode {
         feature_level: 3,
         ..Build::default()
     };
-    start(match told().as_str() {
+    start(match variant_name().as_str() {
         "never-ready" => Build {
             unready: Some(BROKEN),
             ..broken
         },
         "errs" => Build {
-            answers: answers::err,
+            wrap_routes: middleware::err,
             ..broken
         },
         "slow" => Build {
-            answers: answers::delay,
+            wrap_routes: middleware::delay,
             ..broken
         },
         "leaks" => Build {
-            answers: answers::leak,
+            wrap_routes: middleware::leak,
             ..broken
         },
         "cannot-join" => Build {
-            is_stranger: true,
+            has_wrong_cluster_id: true,
             ..broken
         },
         "crashes" | "broken" => {
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
         "unsynced" => {
             eprintln!("THIS BUILD SYNCS NOTHING: a power cut loses acknowledged writes");
             Build {
-                seam: |disk| Arc::new(NoSync(disk)),
+                wrap_disk: |disk| Arc::new(NoSync(disk)),
                 ..Build::default()
             }
         }
@@ -61,7 +61,7 @@ fn main() -> ExitCode {
 }
 
 /// The variant's name: `BROKEN_BUILD` from the image, or else the name of the binary's directory.
-fn told() -> String {
+fn variant_name() -> String {
     let image = std::env::var("BROKEN_BUILD").ok();
     let program = || std::env::current_exe().ok();
     let folder = || Some(program()?.parent()?.file_name()?.to_str()?.to_owned());

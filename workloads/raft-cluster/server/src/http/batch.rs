@@ -9,16 +9,18 @@ use axum::response::{IntoResponse, Response};
 use http::header::{IF_MATCH, IF_NONE_MATCH};
 use http::{HeaderMap, Uri};
 use quorate_group::GroupAccess;
-use quorate_node::http::admission::Held;
+use quorate_node::http::admission::ConnectionUsage;
 use quorate_node::http::base64::Base64;
 use quorate_node::http::body::{Object, object};
 use quorate_node::http::keys::check_key;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request, too_large};
-use quorate_raft_cluster_core::{Command, Condition, Expect, Invalid, Operation, OperationResult};
+use quorate_node::http::problem::{ApiError, bad_request, too_large};
+use quorate_raft_cluster_core::{
+    Command, Condition, Expect, InvalidCommand, Operation, OperationResult,
+};
 use serde::{Deserialize, Serialize};
 
-use super::outcome::Asked;
+use super::outcome::WriteKind;
 use super::{Api, REVISION, session};
 use crate::settings::MemberSettings;
 
@@ -61,7 +63,7 @@ struct DeleteBody {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct BatchAnswer {
+struct BatchResponse {
     revision: u64,
     results: Vec<ResultBody>,
 }
@@ -90,9 +92,9 @@ pub async fn batch<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
+    usage: ConnectionUsage,
     body: Body,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     Parameters::of(&uri, &[])?;
     for name in [IF_MATCH, IF_NONE_MATCH] {
         if headers.contains_key(&name) {
@@ -106,27 +108,27 @@ pub async fn batch<G: GroupAccess>(
     let (limit, limit_name) = (api.settings.max_batch_bytes, "max-batch-bytes");
     let mut admitted = api
         .admission
-        .admit(&held, &headers, limit, "body", limit_name)?;
+        .admit(&usage, &headers, limit, "body", limit_name)?;
     let bytes = api.body(body, limit, limit_name).await?;
     admitted.shrink(bytes.len());
     let command = command(&bytes, &api.settings)?;
     drop(bytes);
-    let done = api.write(&Asked::Batch, &command, session).await?;
+    let done = api.write(&WriteKind::Batch, &command, session).await?;
     let results = done.results.into_iter().map(ResultBody::from).collect();
-    let answer = BatchAnswer {
+    let response = BatchResponse {
         revision: done.revision,
         results,
     };
     Ok((
         done.status,
         [(REVISION, done.revision.to_string())],
-        Json(answer),
+        Json(response),
     )
         .into_response())
 }
 
 /// Parses and validates a batch. An error names the offending field.
-fn command(bytes: &[u8], settings: &MemberSettings) -> Result<Command, Refusal> {
+fn command(bytes: &[u8], settings: &MemberSettings) -> Result<Command, ApiError> {
     let body: BatchBody = object(bytes)?;
     for (field, length) in [
         ("conditions", body.conditions.len()),
@@ -156,14 +158,14 @@ fn command(bytes: &[u8], settings: &MemberSettings) -> Result<Command, Refusal> 
         single: false,
     };
     command.check().map_err(|invalid| match invalid {
-        Invalid::WrittenTwice(at) => bad_request(
+        InvalidCommand::DuplicateKey(at) => bad_request(
             &command
                 .operations
                 .get(at)
                 .map_or_else(|| "operations".into(), |operation| key_field(at, operation)),
             "An earlier operation writes the same key. Write each key once.",
         ),
-        Invalid::Empty | Invalid::Undecodable(_) => bad_request(
+        InvalidCommand::Empty | InvalidCommand::Undecodable(_) => bad_request(
             "operations",
             "The batch has neither conditions nor operations.",
         ),
@@ -175,7 +177,7 @@ fn condition(
     at: usize,
     body: ConditionBody,
     settings: &MemberSettings,
-) -> Result<Condition, Refusal> {
+) -> Result<Condition, ApiError> {
     check_key(
         &body.key.0,
         &format!("conditions[{at}].key"),
@@ -202,7 +204,7 @@ fn operation(
     at: usize,
     body: OperationBody,
     settings: &MemberSettings,
-) -> Result<Operation, Refusal> {
+) -> Result<Operation, ApiError> {
     let operation = match body {
         OperationBody::Put(Object(put)) if put.value.0.len() > settings.max_value_bytes => {
             return Err(too_large(

@@ -1,8 +1,8 @@
 //! `If-Match` and `If-None-Match` of writes. An entity tag is the key's revision in quotes.
 
 use http::header::{HeaderMap, IF_MATCH, IF_NONE_MATCH};
-use quorate_node::http::problem::{Refusal, bad_request};
-use quorate_node::http::tags::{Tag, Tags, refusal};
+use quorate_node::http::etags::{Tag, Tags, invalid_header};
+use quorate_node::http::problem::{ApiError, bad_request};
 use quorate_raft_cluster_core::Expect;
 
 /// The entity tag of a revision.
@@ -11,24 +11,24 @@ pub fn tag(revision: u64) -> String {
 }
 
 /// The revision in an entity tag. Only the exact form that [`tag`] writes counts: `"07"` is not `"7"`.
-fn revision(told: &Tag) -> Option<u64> {
-    let revision = told.opaque.trim_matches('"').parse().ok()?;
-    (tag(revision) == told.opaque).then_some(revision)
+fn revision(given: &Tag) -> Option<u64> {
+    let revision = given.opaque.trim_matches('"').parse().ok()?;
+    (tag(revision) == given.opaque).then_some(revision)
 }
 
 /// The conditions of a write with the header that each comes from, in the order of RFC 9110, section 13.2.2.
-pub fn of_write(headers: &HeaderMap) -> Result<Vec<(&'static str, Expect)>, Refusal> {
+pub fn of_write(headers: &HeaderMap) -> Result<Vec<(&'static str, Expect)>, ApiError> {
     let mut conditions = Vec::new();
     match Tags::of(headers, &IF_MATCH)? {
         Some(Tags::Any) => conditions.push(("if-match", Expect::Exists)),
-        Some(Tags::These(tags)) => {
+        Some(Tags::List(tags)) => {
             conditions.push(("if-match", Expect::Revision(only_strong(&tags)?)));
         }
         None => {}
     }
     match Tags::of(headers, &IF_NONE_MATCH)? {
         Some(Tags::Any) => conditions.push(("if-none-match", Expect::Missing)),
-        Some(Tags::These(_)) => {
+        Some(Tags::List(_)) => {
             return Err(bad_request(
                 IF_NONE_MATCH.as_str(),
                 "On a write it can only be `*`: the key must not exist.",
@@ -41,7 +41,7 @@ pub fn of_write(headers: &HeaderMap) -> Result<Vec<(&'static str, Expect)>, Refu
 
 /// The revision that a write expects. A write has one condition per key, so a list is rejected. A tag that no key can have is
 /// rejected too: it is a client error, not a conflict.
-fn only_strong(tags: &[Tag]) -> Result<u64, Refusal> {
+fn only_strong(tags: &[Tag]) -> Result<u64, ApiError> {
     let why = match tags {
         [tag] if tag.is_weak => "A write cannot use a weak tag.",
         [tag] => match revision(tag) {
@@ -50,7 +50,7 @@ fn only_strong(tags: &[Tag]) -> Result<u64, Refusal> {
         },
         _ => "A write cannot use a list of tags.",
     };
-    Err(refusal(&IF_MATCH, why))
+    Err(invalid_header(&IF_MATCH, why))
 }
 
 #[cfg(test)]
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_weak_and_foreign_tags_are_no_conditions_of_writes() {
+    fn writes_reject_lists_weak_and_foreign_tags() {
         for (name, value) in [
             ("if-match", "\"1\", \"2\""),
             ("if-match", "W/\"1\""),

@@ -10,43 +10,43 @@ use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG};
 use http::{HeaderMap, StatusCode, Uri};
 use quorate_group::GroupAccess;
 use quorate_group_core::{Request, Write};
-use quorate_node::http::admission::Held;
+use quorate_node::http::admission::ConnectionUsage;
+use quorate_node::http::etags::{Conditions, ReadOutcome};
 use quorate_node::http::keys::key;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::Refusal;
-use quorate_node::http::tags::{Conditions, Judgement};
+use quorate_node::http::problem::ApiError;
 use quorate_raft_cluster_core::{Command, Condition, Operation};
 
 use super::conditions::{self, tag};
-use super::outcome::{self, Asked, Done};
+use super::outcome::{self, WriteKind, WriteResult};
 use super::problems::{condition_failed, no_such_key};
 use super::{Api, REVISION, read, session};
 
-type Answer = Result<Response, Refusal>;
+type HandlerResult = Result<Response, ApiError>;
 
 /// The path prefix before a key.
-const KEYS: &str = "/kv/";
+const KEY_PREFIX: &str = "/kv/";
 
 /// `PUT /kv/{key}`
 pub async fn put<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
+    usage: ConnectionUsage,
     body: Body,
-) -> Answer {
-    let key = key(&uri, KEYS, api.settings.max_key_bytes)?;
+) -> HandlerResult {
+    let key = key(&uri, KEY_PREFIX, api.settings.max_key_bytes)?;
     Parameters::of(&uri, &[])?;
     let (names, conditions) = conditions_of(&key, &headers)?;
     let session = session::of_write(&headers)?;
     let (limit, limit_name) = (api.settings.max_value_bytes, "max-value-bytes");
     let mut admitted = api
         .admission
-        .admit(&held, &headers, limit, "body", limit_name)?;
+        .admit(&usage, &headers, limit, "body", limit_name)?;
     let value = api.body(body, limit, limit_name).await?;
     admitted.shrink(value.len());
     let command = Command::single(conditions, Operation::Put { key, value });
-    let done = api.write(&Asked::Put(names), &command, session).await?;
+    let done = api.write(&WriteKind::Put(names), &command, session).await?;
     Ok((
         done.status,
         [
@@ -62,17 +62,19 @@ pub async fn delete<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
-) -> Answer {
-    let key = key(&uri, KEYS, api.settings.max_key_bytes)?;
+    usage: ConnectionUsage,
+) -> HandlerResult {
+    let key = key(&uri, KEY_PREFIX, api.settings.max_key_bytes)?;
     Parameters::of(&uri, &[])?;
     let (names, conditions) = conditions_of(&key, &headers)?;
     let session = session::of_write(&headers)?;
     let _admitted = api
         .admission
-        .admit(&held, &HeaderMap::new(), 0, "body", "max-value-bytes")?;
+        .admit(&usage, &HeaderMap::new(), 0, "body", "max-value-bytes")?;
     let command = Command::single(conditions, Operation::Delete { key });
-    let done = api.write(&Asked::Delete(names), &command, session).await?;
+    let done = api
+        .write(&WriteKind::Delete(names), &command, session)
+        .await?;
     Ok((done.status, [(REVISION, done.revision.to_string())]).into_response())
 }
 
@@ -81,44 +83,48 @@ pub async fn get<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
-) -> Answer {
-    let key = key(&uri, KEYS, api.settings.max_key_bytes)?;
+    usage: ConnectionUsage,
+) -> HandlerResult {
+    let key = key(&uri, KEY_PREFIX, api.settings.max_key_bytes)?;
     let consistency = read::Consistency::of(&Parameters::of(&uri, &[read::CONSISTENCY])?)?;
     let conditions = Conditions::of(&headers)?;
     let read = api
-        .read(&held, consistency, |view| {
+        .read(&usage, consistency, |view| {
             Ok((view.revision()?, view.get(&key)?))
         })
         .await?;
     let (revision, record) = read.value;
     // An error reflects the same state as a value would, so it carries the staleness header too.
-    let refused = |age: HeaderMap, why: Refusal| (age, why).into_response();
+    let refused = |age: HeaderMap, why: ApiError| (age, why).into_response();
     let Some(record) = record else {
         return Ok(refused(read.age, no_such_key()));
     };
-    let described = [
+    let response_headers = [
         (ETAG, tag(record.mod_revision)),
         (REVISION, revision.to_string()),
         (CACHE_CONTROL, "no-cache".into()),
     ];
-    Ok(match conditions.judge(&tag(record.mod_revision)) {
-        Judgement::Send => (
+    Ok(match conditions.check_read(&tag(record.mod_revision)) {
+        ReadOutcome::Send => (
             read.age,
-            described,
+            response_headers,
             [(CONTENT_TYPE, "application/octet-stream")],
-            api.admission.answer(&held, record.value)?,
+            api.admission.response_body(&usage, record.value)?,
         )
             .into_response(),
-        Judgement::NotModified => (StatusCode::NOT_MODIFIED, read.age, described).into_response(),
-        Judgement::Failed => refused(read.age, condition_failed("if-match", record.mod_revision)),
+        ReadOutcome::NotModified => {
+            (StatusCode::NOT_MODIFIED, read.age, response_headers).into_response()
+        }
+        ReadOutcome::PreconditionFailed => {
+            refused(read.age, condition_failed("if-match", record.mod_revision))
+        }
     })
 }
 
 fn conditions_of(
     key: &Bytes,
     headers: &HeaderMap,
-) -> Result<(Vec<&'static str>, Vec<Condition>), Refusal> {
+) -> Result<(Vec<&'static str>, Vec<Condition>), ApiError> {
     let condition = |(name, expect)| {
         (
             name,
@@ -138,15 +144,15 @@ impl<G: GroupAccess> Api<G> {
     /// Proposes a command and maps the reply. With a session, it is applied at most once.
     pub(super) async fn write(
         &self,
-        asked: &Asked,
+        kind: &WriteKind,
         command: &Command,
         session: Option<(u64, u64)>,
-    ) -> Result<Done, Refusal> {
+    ) -> Result<WriteResult, ApiError> {
         let write = Write {
             session,
             command: command.encode(),
         };
-        let (reply, leader) = self.ask(Request::Write(write)).await;
-        outcome::of_write(asked, reply, leader)
+        let (reply, leader) = self.request(Request::Write(write)).await;
+        outcome::of_write(kind, reply, leader)
     }
 }

@@ -3,14 +3,14 @@
 use http::StatusCode;
 use quorate_group::problems::{read_timed_out, refused};
 use quorate_group_core::{Outcome, Reply};
-use quorate_node::http::problem::{Refusal, busy, internal};
-use quorate_raft_cluster_core::{Answer, Failed, OperationResult, Verdict};
+use quorate_node::http::problem::{ApiError, busy, internal};
+use quorate_raft_cluster_core::{CommandResponse, Failed, OperationResult, Verdict};
 
 use super::problems::{condition_failed, no_such_key, outcome_unknown};
 
 /// The kind of write request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Asked {
+pub enum WriteKind {
     /// PUT, with the header name of each condition.
     Put(Vec<&'static str>),
     /// DELETE, with the header name of each condition.
@@ -21,7 +21,7 @@ pub enum Asked {
 
 /// A successful write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Done {
+pub struct WriteResult {
     /// 200, 201 or 204.
     pub status: StatusCode,
     /// The write's revision.
@@ -31,15 +31,19 @@ pub struct Done {
 }
 
 /// Maps the reply to a write.
-pub fn of_write(asked: &Asked, reply: Reply, leader: Option<String>) -> Result<Done, Refusal> {
+pub fn of_write(
+    kind: &WriteKind,
+    reply: Reply,
+    leader: Option<String>,
+) -> Result<WriteResult, ApiError> {
     match reply {
         Reply::Outcome {
-            outcome: Outcome::Answer(bytes),
+            outcome: Outcome::Response(bytes),
             ..
         } => {
-            let (revision, verdict) = Answer::from_bytes(&bytes)
+            let (revision, verdict) = CommandResponse::from_bytes(&bytes)
                 .map_err(|error| internal(format!("The answer cannot be read: {error}.")))?;
-            of_verdict(asked, revision, verdict)
+            of_verdict(kind, revision, verdict)
         }
         Reply::Outcome { outcome, .. } => Err(of_session(outcome)),
         Reply::Refused(why) => Err(refused(why, leader)),
@@ -52,60 +56,64 @@ pub fn of_write(asked: &Asked, reply: Reply, leader: Option<String>) -> Result<D
     }
 }
 
-fn of_verdict(asked: &Asked, revision: u64, verdict: Verdict) -> Result<Done, Refusal> {
+fn of_verdict(kind: &WriteKind, revision: u64, verdict: Verdict) -> Result<WriteResult, ApiError> {
     match verdict {
-        Verdict::Applied(applied) => done(asked, revision, applied.results),
-        Verdict::Failed(failed) => Err(failed_condition(asked, &failed)),
+        Verdict::Applied(applied) => done(kind, revision, applied.results),
+        Verdict::Failed(failed) => Err(failed_condition(kind, &failed)),
         Verdict::Rejected(why) => Err(internal(format!(
             "The group rejected the command: {why}. Nothing was changed."
         ))),
     }
 }
 
-fn done(asked: &Asked, revision: u64, results: Vec<OperationResult>) -> Result<Done, Refusal> {
+fn done(
+    kind: &WriteKind,
+    revision: u64,
+    results: Vec<OperationResult>,
+) -> Result<WriteResult, ApiError> {
     let existed = results.first().is_some_and(|result| result.previous > 0);
-    let status = match asked {
-        Asked::Put(_) if existed => StatusCode::OK,
-        Asked::Put(_) => StatusCode::CREATED,
-        Asked::Delete(_) if existed => StatusCode::NO_CONTENT,
-        Asked::Delete(_) => return Err(no_such_key()),
-        Asked::Batch => StatusCode::OK,
+    let status = match kind {
+        WriteKind::Put(_) if existed => StatusCode::OK,
+        WriteKind::Put(_) => StatusCode::CREATED,
+        WriteKind::Delete(_) if existed => StatusCode::NO_CONTENT,
+        WriteKind::Delete(_) => return Err(no_such_key()),
+        WriteKind::Batch => StatusCode::OK,
     };
-    Ok(Done {
+    Ok(WriteResult {
         status,
         revision,
         results,
     })
 }
 
-fn failed_condition(asked: &Asked, failed: &Failed) -> Refusal {
-    let what = match asked {
+fn failed_condition(kind: &WriteKind, failed: &Failed) -> ApiError {
+    let what = match kind {
         // A missing key is 404 to DELETE whatever its conditions.
-        Asked::Delete(_) if failed.found == 0 => return no_such_key(),
-        Asked::Put(headers) | Asked::Delete(headers) => (*headers
+        WriteKind::Delete(_) if failed.found == 0 => return no_such_key(),
+        WriteKind::Put(headers) | WriteKind::Delete(headers) => (*headers
             .get(failed.condition as usize)
             .unwrap_or(&"the condition"))
         .to_owned(),
-        Asked::Batch => format!("conditions[{}]", failed.condition),
+        WriteKind::Batch => format!("conditions[{}]", failed.condition),
     };
     condition_failed(&what, failed.found)
 }
 
 /// Maps session errors, and outcomes that a write cannot have.
-fn of_session(outcome: Outcome) -> Refusal {
+fn of_session(outcome: Outcome) -> ApiError {
     match outcome {
         Outcome::SessionGone => session_gone(
             "The session is unknown or has expired, and this write was not applied. If an earlier try of it got no answer, \
              read to find out what came of that one. Then open a new session.",
         ),
-        Outcome::SequenceTooLow { last } => Refusal::new(
+        Outcome::SequenceTooLow { last } => ApiError::new(
             StatusCode::CONFLICT,
             "sequence-too-low",
             "Number already used up",
             format!("The session is at number {last} and keeps only the last answer. This request was not applied."),
         )
         .field(super::session::SEQUENCE),
-        Outcome::SequenceReused => Refusal::new(
+        Outcome::SequenceReused => ApiError::new(
             StatusCode::UNPROCESSABLE_ENTITY,
             "sequence-reused",
             "Number used for another request",
@@ -113,16 +121,16 @@ fn of_session(outcome: Outcome) -> Refusal {
         )
         .field(super::session::SEQUENCE),
         Outcome::SessionsFull => busy("max-sessions sessions are open"),
-        Outcome::Answer(_) | Outcome::Opened { .. } | Outcome::Closed => outcome_unknown(),
+        Outcome::Response(_) | Outcome::Opened { .. } | Outcome::Closed => outcome_unknown(),
     }
 }
 
-fn session_gone(detail: &str) -> Refusal {
-    Refusal::new(StatusCode::GONE, "session-gone", "No such session", detail)
+fn session_gone(detail: &str) -> ApiError {
+    ApiError::new(StatusCode::GONE, "session-gone", "No such session", detail)
 }
 
 /// Maps the reply to opening a session. Returns its ID and its lifetime in milliseconds.
-pub fn of_open(reply: Reply, leader: Option<String>) -> Result<(u64, u64), Refusal> {
+pub fn of_open(reply: Reply, leader: Option<String>) -> Result<(u64, u64), ApiError> {
     match reply {
         Reply::Outcome {
             outcome:
@@ -140,7 +148,7 @@ pub fn of_open(reply: Reply, leader: Option<String>) -> Result<(u64, u64), Refus
 }
 
 /// Maps the reply to closing a session.
-pub fn of_close(reply: Reply, leader: Option<String>) -> Result<(), Refusal> {
+pub fn of_close(reply: Reply, leader: Option<String>) -> Result<(), ApiError> {
     match reply {
         Reply::Outcome {
             outcome: Outcome::Closed,
@@ -159,7 +167,7 @@ pub fn of_close(reply: Reply, leader: Option<String>) -> Result<(), Refusal> {
 }
 
 /// Whether a linearizable read may be served now.
-pub fn of_read(reply: Reply, leader: Option<String>) -> Result<(), Refusal> {
+pub fn of_read(reply: Reply, leader: Option<String>) -> Result<(), ApiError> {
     match reply {
         Reply::Ready => Ok(()),
         Reply::Refused(why) => Err(refused(why, leader)),
@@ -171,7 +179,7 @@ pub fn of_read(reply: Reply, leader: Option<String>) -> Result<(), Refusal> {
 pub fn of_stale_read(
     reply: Reply,
     leader: Option<String>,
-) -> Result<Option<std::time::Duration>, Refusal> {
+) -> Result<Option<std::time::Duration>, ApiError> {
     match reply {
         Reply::Stale { sent } => Ok(sent),
         Reply::Refused(why) => Err(refused(why, leader)),

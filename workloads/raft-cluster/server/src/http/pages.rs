@@ -7,11 +7,11 @@ use axum::response::{IntoResponse, Response};
 use http::Uri;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use quorate_group::GroupAccess;
-use quorate_node::http::admission::Held;
+use quorate_node::http::admission::ConnectionUsage;
 use quorate_node::http::base64::Base64;
 use quorate_node::http::keys::key_parameter;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request, internal};
+use quorate_node::http::problem::{ApiError, bad_request, internal};
 use quorate_raft_cluster_core::{Entry, Page, PageQuery};
 use serde::Serialize;
 
@@ -64,8 +64,8 @@ impl From<Page> for PageBody {
 pub async fn page<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
-    held: Held,
-) -> Result<Response, Refusal> {
+    usage: ConnectionUsage,
+) -> Result<Response, ApiError> {
     let parameters = Parameters::of(&uri, &["prefix", "start", "limit", CONSISTENCY])?;
     let consistency = Consistency::of(&parameters)?;
     let query = PageQuery {
@@ -75,9 +75,9 @@ pub async fn page<G: GroupAccess>(
         bytes: MAX_PAGE_BYTES,
     };
     let read = api
-        .walk(&held, consistency, move |view| view.page(&query))
+        .scan(&usage, consistency, move |view| view.page(&query))
         .await?;
-    let described = [
+    let response_headers = [
         (REVISION, read.value.revision.to_string()),
         (CACHE_CONTROL, "no-cache".into()),
         (CONTENT_TYPE, "application/json".into()),
@@ -86,19 +86,19 @@ pub async fn page<G: GroupAccess>(
         .map_err(|error| internal(error.to_string()))?;
     Ok((
         read.age,
-        described,
-        api.admission.answer(&held, json.into())?,
+        response_headers,
+        api.admission.response_body(&usage, json.into())?,
     )
         .into_response())
 }
 
-fn limit(parameters: &Parameters, most: usize) -> Result<usize, Refusal> {
+fn limit(parameters: &Parameters, max_entries: usize) -> Result<usize, ApiError> {
     match parameters.number("limit")? {
-        None => Ok(DEFAULT_LIMIT.min(most)),
-        Some(limit) if (1..=most).contains(&limit) => Ok(limit),
+        None => Ok(DEFAULT_LIMIT.min(max_entries)),
+        Some(limit) if (1..=max_entries).contains(&limit) => Ok(limit),
         Some(_) => Err(bad_request(
             "limit",
-            format!("It is 1 to {most} (max-page-entries)."),
+            format!("It is 1 to {max_entries} (max-page-entries)."),
         )),
     }
 }

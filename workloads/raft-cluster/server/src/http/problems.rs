@@ -1,11 +1,11 @@
 //! The errors specific to this API. Shared ones are in [`quorate_node::http::problem`] and [`quorate_group::problems`].
 
 use http::StatusCode;
-use quorate_node::http::problem::Refusal;
+use quorate_node::http::problem::ApiError;
 
 /// 404: no such key.
-pub fn no_such_key() -> Refusal {
-    Refusal::new(
+pub fn no_such_key() -> ApiError {
+    ApiError::new(
         StatusCode::NOT_FOUND,
         "no-such-key",
         "No such key",
@@ -14,7 +14,7 @@ pub fn no_such_key() -> Refusal {
 }
 
 /// 412: `what` did not hold; `found` is the key's revision, 0 when it is missing.
-pub fn condition_failed(what: &str, found: u64) -> Refusal {
+pub fn condition_failed(what: &str, found: u64) -> ApiError {
     let found = if found == 0 {
         "the key does not exist".to_owned()
     } else {
@@ -23,7 +23,7 @@ pub fn condition_failed(what: &str, found: u64) -> Refusal {
     let detail = format!(
         "{what} does not hold: {found}. Nothing was changed. Read the key again before you retry."
     );
-    Refusal::new(
+    ApiError::new(
         StatusCode::PRECONDITION_FAILED,
         "condition-failed",
         "Condition failed",
@@ -33,10 +33,10 @@ pub fn condition_failed(what: &str, found: u64) -> Refusal {
 }
 
 /// 504: the write may have been applied, or may be later.
-pub fn outcome_unknown() -> Refusal {
+pub fn outcome_unknown() -> ApiError {
     let detail = "The write may have been applied, or may be applied later. Read to find out, or repeat it with the same \
                   Quorate-Session and Quorate-Seq: then it is applied once.";
-    Refusal::new(
+    ApiError::new(
         StatusCode::GATEWAY_TIMEOUT,
         "outcome-unknown",
         "Outcome unknown",

@@ -1,7 +1,7 @@
 //! The headers that make the retry of a write safe: `Quorate-Session` and `Quorate-Seq`.
 
 use http::HeaderMap;
-use quorate_node::http::problem::{Refusal, bad_request};
+use quorate_node::http::problem::{ApiError, bad_request};
 
 /// The header with the session ID.
 pub const SESSION: &str = "quorate-session";
@@ -9,7 +9,7 @@ pub const SESSION: &str = "quorate-session";
 pub const SEQUENCE: &str = "quorate-seq";
 
 /// Parses the session ID and sequence number of a write. It needs both headers or neither.
-pub fn of_write(headers: &HeaderMap) -> Result<Option<(u64, u64)>, Refusal> {
+pub fn of_write(headers: &HeaderMap) -> Result<Option<(u64, u64)>, ApiError> {
     match (number(headers, SESSION)?, number(headers, SEQUENCE)?) {
         (None, None) => Ok(None),
         (Some(session), Some(sequence)) => Ok(Some((session, sequence))),
@@ -25,7 +25,7 @@ pub fn of_write(headers: &HeaderMap) -> Result<Option<(u64, u64)>, Refusal> {
 }
 
 /// A session's id in a path.
-pub fn id(text: &str) -> Result<u64, Refusal> {
+pub fn id(text: &str) -> Result<u64, ApiError> {
     decimal(text).ok_or_else(|| {
         bad_request(
             "session",
@@ -34,7 +34,7 @@ pub fn id(text: &str) -> Result<u64, Refusal> {
     })
 }
 
-fn number(headers: &HeaderMap, name: &'static str) -> Result<Option<u64>, Refusal> {
+fn number(headers: &HeaderMap, name: &'static str) -> Result<Option<u64>, ApiError> {
     let mut values = headers.get_all(name).iter();
     let Some(value) = values.next() else {
         return Ok(None);

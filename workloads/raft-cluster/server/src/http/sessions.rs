@@ -11,10 +11,10 @@ use http::header::LOCATION;
 use http::{HeaderMap, StatusCode, Uri};
 use quorate_group::GroupAccess;
 use quorate_group_core::Request;
-use quorate_node::http::admission::Held;
+use quorate_node::http::admission::ConnectionUsage;
 use quorate_node::http::body::object;
 use quorate_node::http::parameters::Parameters;
-use quorate_node::http::problem::{Refusal, bad_request};
+use quorate_node::http::problem::{ApiError, bad_request};
 use serde::{Deserialize, Serialize};
 
 use super::{Api, REVISION, outcome, session};
@@ -32,7 +32,7 @@ struct OpenBody {
 /// The ID is a string, because JSON numbers may not hold 64 bits.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct OpenAnswer {
+struct OpenResponse {
     id: String,
     lifetime_ms: u64,
 }
@@ -42,12 +42,12 @@ pub async fn open<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
     headers: HeaderMap,
-    held: Held,
+    usage: ConnectionUsage,
     body: Body,
-) -> Result<Response, Refusal> {
+) -> Result<Response, ApiError> {
     Parameters::of(&uri, &[])?;
     let _admitted = api.admission.admit(
-        &held,
+        &usage,
         &headers,
         MAX_BODY_BYTES,
         "body",
@@ -57,17 +57,17 @@ pub async fn open<G: GroupAccess>(
         .body(body, MAX_BODY_BYTES, "the size of such a body")
         .await?;
     let lifetime_ms = lifetime(&bytes)?.unwrap_or(api.settings.session_lifetime_ms);
-    let (reply, leader) = api.ask(Request::OpenSession { lifetime_ms }).await;
+    let (reply, leader) = api.request(Request::OpenSession { lifetime_ms }).await;
     let (id, lifetime_ms) = outcome::of_open(reply, leader)?;
     let id = id.to_string();
-    let described = [
+    let response_headers = [
         (LOCATION, format!("/sessions/{id}")),
         (REVISION, api.revision()?),
     ];
     Ok((
         StatusCode::CREATED,
-        described,
-        Json(OpenAnswer { id, lifetime_ms }),
+        response_headers,
+        Json(OpenResponse { id, lifetime_ms }),
     )
         .into_response())
 }
@@ -77,24 +77,24 @@ pub async fn close<G: GroupAccess>(
     State(api): State<Arc<Api<G>>>,
     uri: Uri,
     id: Result<Path<String>, PathRejection>,
-    held: Held,
-) -> Result<Response, Refusal> {
+    usage: ConnectionUsage,
+) -> Result<Response, ApiError> {
     Parameters::of(&uri, &[])?;
     // A path that is not UTF-8 fails as an invalid ID.
     let session = session::id(&id.map(|Path(id)| id).unwrap_or_default())?;
     let _admitted = api.admission.admit(
-        &held,
+        &usage,
         &HeaderMap::new(),
         0,
         "body",
         "the size of such a body",
     )?;
-    let (reply, leader) = api.ask(Request::CloseSession { session }).await;
+    let (reply, leader) = api.request(Request::CloseSession { session }).await;
     outcome::of_close(reply, leader)?;
     Ok((StatusCode::NO_CONTENT, [(REVISION, api.revision()?)]).into_response())
 }
 
-fn lifetime(bytes: &[u8]) -> Result<Option<u64>, Refusal> {
+fn lifetime(bytes: &[u8]) -> Result<Option<u64>, ApiError> {
     if bytes.is_empty() {
         return Ok(None);
     }
@@ -113,7 +113,7 @@ fn lifetime(bytes: &[u8]) -> Result<Option<u64>, Refusal> {
 
 impl<G: GroupAccess> Api<G> {
     /// The revision of this member's state: sessions have none of their own.
-    fn revision(&self) -> Result<String, Refusal> {
-        Ok(self.look(|view| view.revision())?.to_string())
+    fn revision(&self) -> Result<String, ApiError> {
+        Ok(self.read_local(|view| view.revision())?.to_string())
     }
 }

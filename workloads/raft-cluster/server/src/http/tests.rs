@@ -12,7 +12,7 @@ use proptest::sample::Index;
 use quorate_group_core::{GroupId, Outcome, Write};
 use quorate_node::config::{Loaded, Program, load_from};
 use quorate_raft_cluster_core::{
-    Answer, Applied, Command, Condition, Expect, Operation, OperationResult, Verdict,
+    Applied, Command, CommandResponse, Condition, Expect, Operation, OperationResult, Verdict,
 };
 use quorate_store::{MapStore, Read, StateError, StateStore};
 use quorate_wire::GroupStatus;
@@ -21,18 +21,18 @@ use tower::ServiceExt;
 use super::*;
 
 #[derive(Clone, Default)]
-struct Script {
-    asked: Arc<Mutex<Vec<Request>>>,
+struct FakeGroup {
+    requests: Arc<Mutex<Vec<Request>>>,
     replies: Arc<Mutex<VecDeque<Reply>>>,
 }
 
-impl GroupAccess for Script {
+impl GroupAccess for FakeGroup {
     fn id(&self) -> GroupId {
         crate::GROUP
     }
 
     async fn request(&self, request: Request) -> Reply {
-        self.asked.lock().unwrap().push(request);
+        self.requests.lock().unwrap().push(request);
         self.replies
             .lock()
             .unwrap()
@@ -92,18 +92,18 @@ async fn send(
     request: ::http::Request<Body>,
     replies: Vec<Reply>,
 ) -> (Response<()>, String, Vec<Request>) {
-    let script = Script {
+    let script = FakeGroup {
         replies: Arc::new(Mutex::new(replies.into())),
-        ..Script::default()
+        ..FakeGroup::default()
     };
     let routes = Api::new(script.clone(), settings()).routes();
     let (head, body) = routes.oneshot(request).await.unwrap().into_parts();
     let body = body.collect().await.unwrap().to_bytes();
-    let asked = std::mem::take(&mut *script.asked.lock().unwrap());
+    let requests = std::mem::take(&mut *script.requests.lock().unwrap());
     (
         Response::from_parts(head, ()),
         String::from_utf8(body.to_vec()).unwrap(),
-        asked,
+        requests,
     )
 }
 
@@ -127,18 +127,18 @@ fn applied(previous: &[u64]) -> Reply {
             previous: *previous,
         })
         .collect();
-    let answer = Answer {
+    let answer = CommandResponse {
         revision: 7,
         verdict: Some(Verdict::Applied(Applied { results })),
     };
     Reply::Outcome {
         index: 1,
-        outcome: Outcome::Answer(answer.to_bytes()),
+        outcome: Outcome::Response(answer.to_bytes()),
     }
 }
 
-fn command(asked: &[Request]) -> (Command, Option<(u64, u64)>) {
-    match asked {
+fn command(requests: &[Request]) -> (Command, Option<(u64, u64)>) {
+    match requests {
         [Request::Write(Write { session, command })] => {
             (Command::decode(&command[..]).unwrap(), *session)
         }
@@ -153,7 +153,7 @@ async fn a_put_is_a_command() {
         ("quorate-session", "5"),
         ("quorate-seq", "2"),
     ];
-    let (answer, body, asked) = send(
+    let (answer, body, requests) = send(
         request("PUT", "/kv/a%2Fb/%FF", &headers, "value"),
         vec![applied(&[3])],
     )
@@ -177,12 +177,12 @@ async fn a_put_is_a_command() {
             value: Bytes::from_static(b"value"),
         },
     );
-    assert_eq!(command(&asked), (expected, Some((5, 2))));
+    assert_eq!(command(&requests), (expected, Some((5, 2))));
 }
 
 #[tokio::test]
 async fn a_delete_is_a_command() {
-    let (answer, _, asked) = send(
+    let (answer, _, requests) = send(
         request("DELETE", "/kv/a", &[("if-none-match", "*")], ""),
         vec![applied(&[3])],
     )
@@ -200,7 +200,7 @@ async fn a_delete_is_a_command() {
         expect: Expect::Missing,
     };
     assert_eq!(
-        command(&asked),
+        command(&requests),
         (
             Command::single(vec![condition], Operation::Delete { key }),
             None
@@ -212,7 +212,7 @@ async fn a_delete_is_a_command() {
 async fn a_batch_is_a_command() {
     let body = r#"{"conditions": [{"key": "YQ==", "exists": false}, {"key": "Yg==", "revision": 4}],
                    "operations": [{"put": {"key": "YQ==", "value": "/w=="}}, {"delete": {"key": "Yg=="}}]}"#;
-    let (answer, answered, asked) = send(
+    let (answer, answered, requests) = send(
         request("POST", "/kv:batch", &[], body),
         vec![applied(&[0, 4])],
     )
@@ -243,11 +243,11 @@ async fn a_batch_is_a_command() {
         ],
         single: false,
     };
-    assert_eq!(command(&asked), (expected, None));
+    assert_eq!(command(&requests), (expected, None));
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_refused_before_the_group_is_asked() {
+async fn invalid_requests_never_reach_the_group() {
     let put = r#"{"put": {"key": "YQ==", "value": ""}}"#;
     let table = [
         ("PUT", "/kv/", &[][..], "".into(), 400, "key"),
@@ -429,7 +429,7 @@ async fn what_is_wrong_is_refused_before_the_group_is_asked() {
     ];
     for (method, path, headers, body, status, field) in table {
         let name = format!("{method} {path} {headers:?} {body}");
-        let (answer, told, asked) = send(request(method, path, headers, &body), vec![]).await;
+        let (answer, told, requests) = send(request(method, path, headers, &body), vec![]).await;
         assert_eq!(
             answer.headers()["content-type"],
             "application/problem+json",
@@ -442,7 +442,7 @@ async fn what_is_wrong_is_refused_before_the_group_is_asked() {
             "{name}: {told}"
         );
         assert_eq!(
-            (answer.status().as_u16(), asked),
+            (answer.status().as_u16(), requests),
             (status, vec![]),
             "{name}"
         );
@@ -450,7 +450,7 @@ async fn what_is_wrong_is_refused_before_the_group_is_asked() {
 }
 
 /// Valid requests, as a basis for mutation.
-const SOUND: [(&str, &str, &str); 6] = [
+const VALID_REQUESTS: [(&str, &str, &str); 6] = [
     ("GET", "/kv/a?consistency=stale", ""),
     ("GET", "/kv?prefix=a&limit=3", ""),
     ("PUT", "/kv/a", "value"),
@@ -472,12 +472,12 @@ const HEADERS: [&str; 4] = [
 proptest! {
     #[test]
     fn any_bytes_are_answered(
-        which in 0..SOUND.len(),
+        which in 0..VALID_REQUESTS.len(),
         damage in prop::collection::vec((any::<Index>(), any::<u8>()), 0..4),
         header in prop::sample::select(&HEADERS[..]),
         value in "[ -~]{0,8}",
     ) {
-        let (method, path, body) = SOUND[which];
+        let (method, path, body) = VALID_REQUESTS[which];
         let mut bytes = [path, body].concat().into_bytes();
         for (at, byte) in damage {
             let at = at.index(bytes.len());
@@ -512,16 +512,16 @@ async fn a_value_too_large_in_a_batch_is_named() {
 }
 
 #[tokio::test]
-async fn reads_ask_first() {
-    let (answer, _, asked) = send(request("GET", "/kv/a", &[], ""), vec![Reply::Ready]).await;
+async fn reads_wait_for_read_index() {
+    let (answer, _, requests) = send(request("GET", "/kv/a", &[], ""), vec![Reply::Ready]).await;
     assert_eq!(
-        (answer.status().as_u16(), asked),
+        (answer.status().as_u16(), requests),
         (404, vec![Request::Read])
     );
-    let (answer, body, asked) =
+    let (answer, body, requests) =
         send(request("GET", "/kv?prefix=a", &[], ""), vec![Reply::Ready]).await;
     assert_eq!(
-        (answer.status().as_u16(), body.as_str(), asked),
+        (answer.status().as_u16(), body.as_str(), requests),
         (200, r#"{"revision":0,"entries":[]}"#, vec![Request::Read])
     );
     assert_eq!(answer.headers()["quorate-revision"], "0");
@@ -531,13 +531,13 @@ async fn reads_ask_first() {
 #[tokio::test]
 async fn a_stale_read_states_its_age() {
     let sent = Some(Duration::from_millis(1000));
-    let (answer, _, asked) = send(
+    let (answer, _, requests) = send(
         request("GET", "/kv?consistency=stale", &[], ""),
         vec![Reply::Stale { sent }],
     )
     .await;
     assert_eq!(
-        (&answer.headers()[MAX_AGE], asked),
+        (&answer.headers()[MAX_AGE], requests),
         (&"501".parse().unwrap(), vec![Request::StaleRead])
     );
     let (answer, ..) = send(
@@ -575,13 +575,13 @@ async fn sessions_are_opened_and_closed() {
             lifetime_ms: 60_000,
         },
     };
-    let (answer, body, asked) = send(request("POST", "/sessions", &[], ""), vec![opened]).await;
+    let (answer, body, requests) = send(request("POST", "/sessions", &[], ""), vec![opened]).await;
     assert_eq!(
         (answer.status().as_u16(), body.as_str()),
         (201, r#"{"id":"9","lifetimeMs":60000}"#)
     );
     assert_eq!(
-        (&answer.headers()["location"], asked),
+        (&answer.headers()["location"], requests),
         (
             &"/sessions/9".parse().unwrap(),
             vec![Request::OpenSession {
@@ -593,9 +593,9 @@ async fn sessions_are_opened_and_closed() {
         index: 1,
         outcome: Outcome::Closed,
     };
-    let (answer, _, asked) = send(request("DELETE", "/sessions/9", &[], ""), vec![closed]).await;
+    let (answer, _, requests) = send(request("DELETE", "/sessions/9", &[], ""), vec![closed]).await;
     assert_eq!(
-        (answer.status().as_u16(), asked),
+        (answer.status().as_u16(), requests),
         (204, vec![Request::CloseSession { session: 9 }])
     );
 }

@@ -4,37 +4,38 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::{Amount, Counters, Entry};
+use super::{Counters, Entry, Usage};
 use crate::Micros;
 use crate::codec::{Malformed, Reader, put_quota};
 use crate::planted::planted;
-use crate::ring::{Succession, is_everybodys, outlives_its_owner};
+use crate::ring::{RingChange, is_gossip_key, is_replicated_key};
 use crate::state::State;
 
 /// A chunk is closed once it exceeds this size.
-const PIECE: usize = 1 << 18;
+const CHUNK_BYTES: usize = 1 << 18;
 /// Marks a lease record, in the position of a counter's algorithm tag. Leases come last in a chunk: older builds stop there.
-const LOAN: u8 = u8::MAX;
+const LEASE_TAG: u8 = u8::MAX;
 
 /// Encoded chunks, by recipient.
 #[derive(Default)]
-struct Pieces<'h> {
+struct Chunks<'h> {
     full: Vec<(String, Vec<u8>)>,
     open: BTreeMap<&'h str, Vec<u8>>,
 }
 
-impl<'h> Pieces<'h> {
-    fn put(&mut self, heir: &'h str, write: impl FnOnce(&mut Vec<u8>)) {
-        let piece = self.open.entry(heir).or_default();
-        write(piece);
-        if piece.len() > PIECE {
-            self.full.push((heir.to_owned(), std::mem::take(piece)));
+impl<'h> Chunks<'h> {
+    fn put(&mut self, recipient: &'h str, write: impl FnOnce(&mut Vec<u8>)) {
+        let chunk = self.open.entry(recipient).or_default();
+        write(chunk);
+        if chunk.len() > CHUNK_BYTES {
+            self.full
+                .push((recipient.to_owned(), std::mem::take(chunk)));
         }
     }
 
-    fn all(mut self) -> Vec<(String, Vec<u8>)> {
-        let open = self.open.into_iter().filter(|(_, piece)| !piece.is_empty());
-        let open = open.map(|(heir, piece)| (heir.to_owned(), piece));
+    fn finish(mut self) -> Vec<(String, Vec<u8>)> {
+        let open = self.open.into_iter().filter(|(_, chunk)| !chunk.is_empty());
+        let open = open.map(|(recipient, chunk)| (recipient.to_owned(), chunk));
         self.full.extend(open);
         self.full
     }
@@ -42,69 +43,73 @@ impl<'h> Pieces<'h> {
 
 impl Counters {
     /// Counts the leases of outgoing counters as spent, and queues them for handover. Call it before `hand_over`.
-    pub fn close(&mut self, succession: &Succession, now: Micros) {
-        self.go_on(now);
-        self.end_loans_of(|amount| !succession.heirs(amount.key, amount.root).is_empty());
+    pub fn close_leases(&mut self, change: &RingChange, now: Micros) {
+        self.advance(now);
+        self.end_leases_of(|amount| !change.recipients(amount.key, amount.shard_key).is_empty());
     }
 
     /// Whether every live counter that was handed to this member found room. One that did not cannot be passed on.
     #[must_use]
-    pub fn has_all(&self) -> bool {
-        self.unplaced.is_over(self.now)
+    pub fn is_complete(&self) -> bool {
+        self.overflow.is_expired(self.now)
     }
 
     /// Encodes the entries in `indexes` that move to other members. Returns recipients and chunks for [`Counters::take_over`].
     pub fn hand_over(
         &mut self,
-        places: Range<usize>,
-        succession: &Succession,
+        indexes: Range<usize>,
+        change: &RingChange,
         now: Micros,
     ) -> Vec<(String, Vec<u8>)> {
-        self.go_on(now);
-        let (now, mut pieces) = (self.now, Pieces::default());
-        let places = places.start..places.end.min(self.entries.len());
-        for entry in self.entries.get_mut(places).unwrap_or_default() {
-            if entry.root == 0 || entry.fresh_at <= now {
+        self.advance(now);
+        let (now, mut chunks) = (self.now, Chunks::default());
+        let indexes = indexes.start..indexes.end.min(self.entries.len());
+        for entry in self.entries.get_mut(indexes).unwrap_or_default() {
+            if entry.shard_key == 0 || entry.expires_at <= now {
                 continue;
             }
-            let heirs = succession.heirs(entry.key, entry.root);
-            for heir in heirs.iter().copied() {
-                if planted!(NothingIsHandedOver) {
+            let recipients = change.recipients(entry.key, entry.shard_key);
+            for recipient in recipients.iter().copied() {
+                if planted!(NoHandover) {
                     continue;
                 }
-                pieces.put(heir, |piece| entry.put(now, piece));
+                chunks.put(recipient, |chunk| entry.put(now, chunk));
             }
-            if !heirs.is_empty() && !is_everybodys(entry.key) && !outlives_its_owner(entry.key) {
-                entry.state.release(&mut self.room);
-                entry.fresh_at = 0;
-            }
-        }
-        for (number, loan) in std::mem::take(&mut self.loans.leaving) {
-            for heir in succession.heirs(loan.key, loan.root) {
-                pieces.put(heir, |piece| put_loan(number, &loan, piece));
+            if !recipients.is_empty() && !is_gossip_key(entry.key) && !is_replicated_key(entry.key)
+            {
+                entry.state.release(&mut self.log_budget);
+                entry.expires_at = 0;
             }
         }
-        pieces.all()
+        for (number, lease) in std::mem::take(&mut self.leases.to_hand_over) {
+            for recipient in change.recipients(lease.key, lease.shard_key) {
+                chunks.put(recipient, |chunk| put_lease(number, &lease, chunk));
+            }
+        }
+        chunks.finish()
     }
 
     /// Drops the long-window counters in `places` that [`Counters::hand_over`] sent and this member no longer needs. Those whose
     /// owner is `unreached` stay until the next change of owner.
     pub fn drop_handed_over(
         &mut self,
-        places: Range<usize>,
-        succession: &Succession,
+        indexes: Range<usize>,
+        change: &RingChange,
         unreached: &BTreeSet<String>,
     ) {
-        let places = places.start..places.end.min(self.entries.len());
-        for entry in self.entries.get_mut(places).unwrap_or_default() {
-            if entry.root == 0 || entry.fresh_at <= self.now || !outlives_its_owner(entry.key) {
+        let indexes = indexes.start..indexes.end.min(self.entries.len());
+        for entry in self.entries.get_mut(indexes).unwrap_or_default() {
+            if entry.shard_key == 0 || entry.expires_at <= self.now || !is_replicated_key(entry.key)
+            {
                 continue;
             }
-            let heirs = succession.heirs(entry.key, entry.root);
-            let was_sent = heirs.iter().any(|heir| !unreached.contains(*heir));
-            if was_sent && !succession.keeps_copy(entry.root) {
-                entry.state.release(&mut self.room);
-                entry.fresh_at = 0;
+            let recipients = change.recipients(entry.key, entry.shard_key);
+            let was_sent = recipients
+                .iter()
+                .any(|recipient| !unreached.contains(*recipient));
+            if was_sent && !change.keeps_copy(entry.shard_key) {
+                entry.state.release(&mut self.log_budget);
+                entry.expires_at = 0;
             }
         }
     }
@@ -112,72 +117,76 @@ impl Counters {
     /// Encodes the changed long-window counters in `indexes` for their successors, which `recipient` finds by shard key. The
     /// counters stay here, and applying a chunk twice is harmless. `is_full_sync` includes unchanged counters, for use after
     /// a ring change or a failed send.
-    pub fn tell<'h>(
+    pub fn replicate<'h>(
         &mut self,
-        places: Range<usize>,
-        heir: impl Fn(u64) -> Option<&'h str>,
-        is_again: bool,
+        indexes: Range<usize>,
+        recipient: impl Fn(u64) -> Option<&'h str>,
+        is_full_sync: bool,
         now: Micros,
     ) -> Vec<(String, Vec<u8>)> {
-        self.go_on(now);
-        let (now, mut pieces) = (self.now, Pieces::default());
-        let places = places.start..places.end.min(self.entries.len());
-        let marked = self.untold.take(places.clone());
-        let told = if is_again { places.collect() } else { marked };
+        self.advance(now);
+        let (now, mut chunks) = (self.now, Chunks::default());
+        let indexes = indexes.start..indexes.end.min(self.entries.len());
+        let marked = self.unreplicated.take(indexes.clone());
+        let told = if is_full_sync {
+            indexes.collect()
+        } else {
+            marked
+        };
         for at in told {
             let entry = &self.entries[at];
-            let is_long = outlives_its_owner(entry.key) && entry.root != 0;
+            let is_long = is_replicated_key(entry.key) && entry.shard_key != 0;
             if is_long
-                && entry.fresh_at > now
-                && let Some(heir) = heir(entry.root)
+                && entry.expires_at > now
+                && let Some(recipient) = recipient(entry.shard_key)
             {
-                pieces.put(heir, |piece| entry.put(now, piece));
+                chunks.put(recipient, |chunk| entry.put(now, chunk));
             }
         }
-        pieces.all()
+        chunks.finish()
     }
 
     /// Merges a chunk from another member.
     ///
     /// # Errors
     /// The chunk is malformed. Counters read before the error are kept.
-    pub fn take_over(&mut self, piece: &[u8], now: Micros) -> Result<(), Malformed> {
-        self.recall(piece, now, now)
+    pub fn take_over(&mut self, chunk: &[u8], now: Micros) -> Result<(), Malformed> {
+        self.restore(chunk, now, now)
     }
 
     /// Encodes the live, non-gossip long-window counters in `indexes` for [`Counters::restore`]. They stay here.
-    pub fn copy(&mut self, places: Range<usize>, now: Micros) -> Vec<u8> {
-        self.go_on(now);
-        let (now, mut piece) = (self.now, Vec::new());
-        let places = places.start..places.end.min(self.entries.len());
-        let entries = self.entries.get(places).unwrap_or_default().iter();
-        let long = entries.filter(|entry| outlives_its_owner(entry.key) && entry.root != 0);
-        for entry in long.filter(|entry| entry.fresh_at > now) {
-            entry.put(now, &mut piece);
+    pub fn snapshot(&mut self, indexes: Range<usize>, now: Micros) -> Vec<u8> {
+        self.advance(now);
+        let (now, mut chunk) = (self.now, Vec::new());
+        let indexes = indexes.start..indexes.end.min(self.entries.len());
+        let entries = self.entries.get(indexes).unwrap_or_default().iter();
+        let long = entries.filter(|entry| is_replicated_key(entry.key) && entry.shard_key != 0);
+        for entry in long.filter(|entry| entry.expires_at > now) {
+            entry.put(now, &mut chunk);
         }
-        piece
+        chunk
     }
 
     /// Merges a chunk that was encoded at time `told` on the same clock.
     ///
     /// # Errors
     /// The chunk is malformed. Counters read before the error are kept.
-    pub fn recall(&mut self, piece: &[u8], told: Micros, now: Micros) -> Result<(), Malformed> {
-        self.go_on(now);
-        let (now, mut reader) = (self.now, Reader(piece));
+    pub fn restore(&mut self, chunk: &[u8], told: Micros, now: Micros) -> Result<(), Malformed> {
+        self.advance(now);
+        let (now, mut reader) = (self.now, Reader(chunk));
         // A clock that was set back must not extend any window.
         let told = told.min(now);
         while !reader.0.is_empty() {
-            let (key, root) = (u128::from_be_bytes(reader.bytes()?), reader.long()?);
-            let number = reader.long()?;
-            if let Some(rest) = reader.0.strip_prefix(&[LOAN]) {
+            let (key, root) = (u128::from_be_bytes(reader.bytes()?), reader.u64()?);
+            let number = reader.u64()?;
+            if let Some(rest) = reader.0.strip_prefix(&[LEASE_TAG]) {
                 reader.0 = rest;
-                let (quota, count) = (reader.quota()?, reader.number()?);
-                self.inherit_loan(
+                let (quota, count) = (reader.quota()?, reader.u32()?);
+                self.inherit_lease(
                     number,
-                    Amount {
+                    Usage {
                         key,
-                        root,
+                        shard_key: root,
                         quota,
                         count,
                     },
@@ -185,45 +194,47 @@ impl Counters {
                 continue;
             }
             let fresh_at = told.saturating_add(number);
-            let mut state = State::read(&mut reader, told, &mut self.room)?;
+            let mut state = State::read(&mut reader, told, &mut self.log_budget)?;
             let fresh_in = fresh_at.saturating_sub(now);
             if fresh_in == 0 {
-                state.release(&mut self.room);
+                state.release(&mut self.log_budget);
                 continue;
             }
             if let Some(at) = self.find(key) {
                 let entry = &mut self.entries[at];
-                if entry.fresh_at <= now {
-                    entry.state.release(&mut self.room);
+                if entry.expires_at <= now {
+                    entry.state.release(&mut self.log_budget);
                 }
-                if outlives_its_owner(key) && !planted!(CopiesAddUp) {
-                    entry.state.join(state, fresh_at, now, &mut self.room);
-                    entry.fresh_at = entry.fresh_at.max(fresh_at);
-                    self.changed(at);
+                if is_replicated_key(key) && !planted!(ReplicasAddUp) {
+                    entry
+                        .state
+                        .merge(state, fresh_at, now, &mut self.log_budget);
+                    entry.expires_at = entry.expires_at.max(fresh_at);
+                    self.mark_changed(at);
                 } else {
-                    entry.state.add(state, now, &mut self.room);
-                    entry.fresh_at = entry.fresh_at.max(now).saturating_add(fresh_in);
+                    entry.state.add(state, now, &mut self.log_budget);
+                    entry.expires_at = entry.expires_at.max(now).saturating_add(fresh_in);
                 }
                 continue;
             }
             let entry = Entry {
                 key,
-                root,
-                fresh_at,
+                shard_key: root,
+                expires_at: fresh_at,
                 state,
             };
             // A replicated counter arrives complete each time. Any other stays incomplete once a part of it overflowed.
-            let is_whole = outlives_its_owner(key) || !self.unplaced.has(key, now);
+            let is_whole = is_replicated_key(key) || !self.overflow.may_contain(key, now);
             let placed = match is_whole {
-                true => self.put(entry),
+                true => self.insert(entry),
                 false => Err(entry),
             };
             match placed {
-                Ok(at) => self.changed(at),
+                Ok(at) => self.mark_changed(at),
                 Err(mut entry) => {
-                    entry.state.release(&mut self.room);
-                    if !planted!(ForgetsWithoutRoom) {
-                        self.unplaced.add(key, fresh_at);
+                    entry.state.release(&mut self.log_budget);
+                    if !planted!(OverflowForgotten) {
+                        self.overflow.add(key, fresh_at);
                     }
                 }
             }
@@ -232,21 +243,21 @@ impl Counters {
     }
 }
 
-fn put_loan(number: u64, loan: &Amount, piece: &mut Vec<u8>) {
-    piece.extend(loan.key.to_be_bytes());
-    piece.extend(loan.root.to_be_bytes());
-    piece.extend(number.to_be_bytes());
-    piece.push(LOAN);
-    put_quota(piece, &loan.quota);
-    piece.extend(loan.count.to_be_bytes());
+fn put_lease(number: u64, lease: &Usage, chunk: &mut Vec<u8>) {
+    chunk.extend(lease.key.to_be_bytes());
+    chunk.extend(lease.shard_key.to_be_bytes());
+    chunk.extend(number.to_be_bytes());
+    chunk.push(LEASE_TAG);
+    put_quota(chunk, &lease.quota);
+    chunk.extend(lease.count.to_be_bytes());
 }
 
 impl Entry {
-    fn put(&self, now: Micros, piece: &mut Vec<u8>) {
-        piece.extend(self.key.to_be_bytes());
-        piece.extend(self.root.to_be_bytes());
-        piece.extend((self.fresh_at - now).to_be_bytes());
-        self.state.put(now, piece);
+    fn put(&self, now: Micros, chunk: &mut Vec<u8>) {
+        chunk.extend(self.key.to_be_bytes());
+        chunk.extend(self.shard_key.to_be_bytes());
+        chunk.extend((self.expires_at - now).to_be_bytes());
+        self.state.put(now, chunk);
     }
 }
 
@@ -255,24 +266,24 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::network::claim;
-    use crate::ring::{Id, Ring};
-    use crate::{Algorithm, Claim, Purpose};
+    use crate::ring::{ProcessId, Ring};
+    use crate::test_network::claim;
+    use crate::{Algorithm, Claim, DecisionMode};
 
     const NOW: Micros = 20_000 * 86_400 * 1_000_000;
     const HOUR: Micros = 3_600_000_000;
 
     /// A change in which a-1 replaces a-0 as the only member.
-    fn succession() -> Succession {
+    fn ring_change() -> RingChange {
         let ring = |name: &str| Ring {
             version: 1,
             members: [(name.to_owned(), 1)].into(),
         };
-        let id = Id {
+        let id = ProcessId {
             name: "a-0".into(),
             incarnation: 1,
         };
-        Succession::new(&id, &ring("a-0"), &ring("a-1"))
+        RingChange::new(&id, &ring("a-0"), &ring("a-1"))
     }
 
     fn algorithms() -> impl Strategy<Value = Algorithm> {
@@ -282,7 +293,7 @@ mod tests {
     proptest! {
         /// The new owner decides as the old one would have, on its own clock but with the old owner's window boundaries.
         #[test]
-        fn the_next_owner_continues_where_the_last_one_was(
+        fn next_owner_continues_from_the_handed_over_state(
             algorithm in algorithms(),
             (limit, seconds) in (1_u32..30, 1_u32..20),
             before in prop::collection::vec((0_u64..3_000_000, 0_u32..4), 0..60),
@@ -292,10 +303,10 @@ mod tests {
             let (mut first, mut next, mut time) = (Counters::new(99), Counters::new(99), NOW);
             for (wait, cost) in before {
                 time += wait;
-                first.decide(&claim(cost), Purpose::Decide, time);
+                first.decide(&claim(cost), DecisionMode::Decide, time);
             }
             let mut stays = Counters::new(99);
-            for (heir, piece) in first.hand_over(0..9, &succession(), time) {
+            for (heir, piece) in first.hand_over(0..9, &ring_change(), time) {
                 prop_assert_eq!(heir, "a-1");
                 stays.take_over(&piece, time).unwrap();
                 prop_assert!(next.take_over(&piece[..piece.len() - 1], time + HOUR).is_err());
@@ -308,8 +319,8 @@ mod tests {
                 if algorithm == Algorithm::FixedWindow && time >= ends {
                     break;
                 }
-                let said = stays.decide(&claim(cost), Purpose::Decide, time);
-                prop_assert_eq!(said, next.decide(&claim(cost), Purpose::Decide, time + HOUR));
+                let said = stays.decide(&claim(cost), DecisionMode::Decide, time);
+                prop_assert_eq!(said, next.decide(&claim(cost), DecisionMode::Decide, time + HOUR));
             }
         }
 
@@ -317,12 +328,12 @@ mod tests {
         fn no_bytes_make_it_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
             let mut counters = Counters::new(9);
             let _ = counters.take_over(&bytes, NOW);
-            counters.decide(&[claim(Algorithm::SlidingLog, 9, 9, 1)], Purpose::Decide, NOW);
+            counters.decide(&[claim(Algorithm::SlidingLog, 9, 9, 1)], DecisionMode::Decide, NOW);
         }
     }
 
     #[test]
-    fn what_counts_for_long_is_the_same_after_a_while_without_anybody() {
+    fn long_window_counters_survive_snapshot_and_restore() {
         const DAY: u32 = 86_400;
         for algorithm in crate::codec::ALGORITHMS {
             let claim = |key: u128, cost| {
@@ -331,20 +342,20 @@ mod tests {
             };
             let (mut first, mut next) = (Counters::new(9), Counters::new(9));
             for key in [2, 4, 6] {
-                first.decide(&claim(key, 10), Purpose::Decide, NOW);
+                first.decide(&claim(key, 10), DecisionMode::Decide, NOW);
             }
-            let kept = first.copy(0..9, NOW);
-            next.recall(&kept, NOW, NOW + HOUR).unwrap();
+            let kept = first.snapshot(0..9, NOW);
+            next.restore(&kept, NOW, NOW + HOUR).unwrap();
             assert_eq!(next.len(), 2, "one of the keys is of a short window");
             for later in [HOUR, 2 * HOUR, 25 * HOUR, 50 * HOUR] {
                 let ask = |counters: &mut Counters| {
-                    counters.decide(&claim(2, 1), Purpose::Explain, NOW + later)
+                    counters.decide(&claim(2, 1), DecisionMode::Explain, NOW + later)
                 };
                 assert_eq!(ask(&mut next), ask(&mut first), "{algorithm:?}");
             }
             let mut late = Counters::new(9);
-            late.recall(&kept, NOW, NOW + 50 * HOUR).unwrap();
-            assert!(late.is_empty() && late.room.is_empty());
+            late.restore(&kept, NOW, NOW + 50 * HOUR).unwrap();
+            assert!(late.is_empty() && late.log_budget.is_empty());
         }
     }
 
@@ -361,52 +372,62 @@ mod tests {
         let claim = claim(Algorithm::SlidingLog, 10, 86_400, 10);
         let claims = [Claim {
             key: 2,
-            root,
+            shard_key: root,
             ..claim
         }];
         let mut counters = Counters::new(9);
-        assert!(counters.decide(&claims, Purpose::Decide, NOW).is_allowed);
+        assert!(
+            counters
+                .decide(&claims, DecisionMode::Decide, NOW)
+                .is_allowed
+        );
         (counters, claims)
     }
 
     #[test]
     fn a_member_that_leaves_still_checkpoints_its_long_window_counters() {
         let (mut leaver, claims) = used_up(7);
-        assert_eq!(leaver.hand_over(0..9, &succession(), NOW).len(), 1);
-        leaver.drop_handed_over(0..9, &succession(), &BTreeSet::new());
+        assert_eq!(leaver.hand_over(0..9, &ring_change(), NOW).len(), 1);
+        leaver.drop_handed_over(0..9, &ring_change(), &BTreeSet::new());
         let mut restarted = Counters::new(9);
-        restarted.recall(&leaver.copy(0..9, NOW), NOW, NOW).unwrap();
-        assert!(!restarted.decide(&claims, Purpose::Explain, NOW).is_allowed);
+        restarted
+            .restore(&leaver.snapshot(0..9, NOW), NOW, NOW)
+            .unwrap();
+        assert!(
+            !restarted
+                .decide(&claims, DecisionMode::Explain, NOW)
+                .is_allowed
+        );
     }
 
     #[test]
     fn a_restored_counter_is_kept_until_its_owner_is_reachable() {
         let stale = ring(4, &[("a-0", 2), ("a-1", 2), ("a-2", 1)]);
         let current = ring(5, &[("a-0", 2), ("a-1", 2), ("a-2", 2)]);
-        let root = (1..).find(|root| stale.next_after("a-2", *root) == Some("a-1"));
+        let root = (1..).find(|root| stale.successor("a-2", *root) == Some("a-1"));
         let (mut holder, claims) = used_up(root.unwrap());
         let id = stale.id("a-0").unwrap();
 
-        let returning = Succession::returning(&id, &stale);
+        let returning = RingChange::after_restart(&id, &stale);
         holder.hand_over(0..9, &returning, NOW);
         holder.drop_handed_over(0..9, &returning, &["a-2".to_owned()].into());
 
-        let (replaced, mut owner) = (Succession::new(&id, &stale, &current), Counters::new(9));
-        for (heir, piece) in holder.hand_over(0..9, &replaced, NOW) {
-            assert_eq!(heir, "a-2");
-            owner.take_over(&piece, NOW).unwrap();
+        let (replaced, mut owner) = (RingChange::new(&id, &stale, &current), Counters::new(9));
+        for (recipient, chunk) in holder.hand_over(0..9, &replaced, NOW) {
+            assert_eq!(recipient, "a-2");
+            owner.take_over(&chunk, NOW).unwrap();
         }
-        assert!(!owner.decide(&claims, Purpose::Explain, NOW).is_allowed);
+        assert!(!owner.decide(&claims, DecisionMode::Explain, NOW).is_allowed);
         holder.drop_handed_over(0..9, &replaced, &BTreeSet::new());
         assert!(
-            holder.copy(0..9, NOW).is_empty(),
+            holder.snapshot(0..9, NOW).is_empty(),
             "neither owner nor backup"
         );
     }
 
     /// A counter handed to a full table is refused until its usage has expired, even if room appears earlier.
     #[test]
-    fn who_has_no_room_for_what_comes_begins_no_second_budget() {
+    fn overflowed_counter_is_refused_until_it_expires() {
         for algorithm in crate::codec::ALGORITHMS {
             let full = |key, seconds| {
                 let claim = claim(algorithm, 10, seconds, 10);
@@ -414,15 +435,15 @@ mod tests {
             };
             let (moved, own) = (full(8, 60), full(12, 1));
             let (mut first, mut next) = (Counters::new(9), Counters::new(1));
-            first.decide(&moved, Purpose::Decide, NOW);
-            next.decide(&own, Purpose::Decide, NOW);
-            for (_, piece) in first.hand_over(0..9, &succession(), NOW) {
-                next.take_over(&piece, NOW).unwrap();
+            first.decide(&moved, DecisionMode::Decide, NOW);
+            next.decide(&own, DecisionMode::Decide, NOW);
+            for (_, chunk) in first.hand_over(0..9, &ring_change(), NOW) {
+                next.take_over(&chunk, NOW).unwrap();
             }
             let mut ask = |claims: &[Claim], seconds: Micros| {
                 let later = NOW + seconds * 1_000_000;
-                let said = next.decide(claims, Purpose::Explain, later);
-                (said.is_allowed, said.findings[0].is_crowded_out)
+                let said = next.decide(claims, DecisionMode::Explain, later);
+                (said.is_allowed, said.results[0].is_out_of_capacity)
             };
             assert_eq!(ask(&moved, 0), (false, true), "{algorithm:?}");
             // There is room now.
@@ -433,19 +454,22 @@ mod tests {
     }
 
     #[test]
-    fn a_loan_that_is_spent_after_the_hand_over_counts_for_a_window_from_then() {
+    fn lease_spent_after_handover_counts_for_a_full_window() {
         let claim = [claim(Algorithm::SlidingLog, 100, 1, 1)];
         let Claim {
-            key, root, quota, ..
+            key,
+            shard_key: root,
+            quota,
+            ..
         } = claim[0];
         for (returned, left) in [(None, 92), (Some(3), 97)] {
             let (mut first, mut next) = (Counters::new(9), Counters::new(9));
             first
-                .lend(
+                .grant_lease(
                     7,
-                    &Amount {
+                    &Usage {
                         key,
-                        root,
+                        shard_key: root,
                         quota,
                         count: 8,
                     },
@@ -453,15 +477,18 @@ mod tests {
                     NOW,
                 )
                 .unwrap();
-            first.close(&succession(), NOW);
-            for (_, piece) in first.hand_over(0..9, &succession(), NOW) {
-                next.take_over(&piece, NOW).unwrap();
+            first.close_leases(&ring_change(), NOW);
+            for (_, chunk) in first.hand_over(0..9, &ring_change(), NOW) {
+                next.take_over(&chunk, NOW).unwrap();
             }
             if let Some(spent) = returned {
-                next.returned(7, spent, NOW + crate::LOAN);
+                next.return_lease(7, spent, NOW + crate::LEASE_DURATION);
             }
-            let mut left_after =
-                |micros| next.decide(&claim, Purpose::Explain, NOW + micros).findings[0].remaining;
+            let mut left_after = |micros| {
+                next.decide(&claim, DecisionMode::Explain, NOW + micros)
+                    .results[0]
+                    .remaining
+            };
             assert_eq!(left_after(1_020_000), left);
             assert_eq!(left_after(1_700_000), left);
             assert_eq!(left_after(3_000_000), 100);
@@ -469,16 +496,16 @@ mod tests {
     }
 
     #[test]
-    fn what_is_handed_over_is_there_once_and_added_to_what_is_there() {
+    fn handover_moves_usage_and_adds_it_up() {
         let claim = |cost| [claim(Algorithm::SlidingLog, 10, 60, cost)];
         let (mut first, mut next) = (Counters::new(9), Counters::new(9));
-        first.decide(&claim(3), Purpose::Decide, NOW);
-        next.decide(&claim(4), Purpose::Decide, NOW);
-        for (_, piece) in first.hand_over(0..9, &succession(), NOW) {
-            next.take_over(&piece, NOW).unwrap();
+        first.decide(&claim(3), DecisionMode::Decide, NOW);
+        next.decide(&claim(4), DecisionMode::Decide, NOW);
+        for (_, chunk) in first.hand_over(0..9, &ring_change(), NOW) {
+            next.take_over(&chunk, NOW).unwrap();
         }
-        assert!(first.hand_over(0..9, &succession(), NOW).is_empty());
-        let left = next.decide(&claim(1), Purpose::Explain, NOW);
-        assert_eq!(left.findings[0].remaining, 3);
+        assert!(first.hand_over(0..9, &ring_change(), NOW).is_empty());
+        let left = next.decide(&claim(1), DecisionMode::Explain, NOW);
+        assert_eq!(left.results[0].remaining, 3);
     }
 }

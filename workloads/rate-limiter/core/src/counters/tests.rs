@@ -10,13 +10,13 @@ const NOW: Micros = 1_700_000_000 * SECOND;
 
 fn claim(key: u128, limit: u32) -> Claim {
     Claim {
-        ask: 0,
+        descriptor: 0,
         rule: None,
         key,
-        root: 0,
+        shard_key: 0,
         quota: Quota::new(Algorithm::SlidingLog, limit, Unit::Second),
         cost: 1,
-        act: Act::Take,
+        action: Action::Consume,
         is_shadow: false,
         sharing: Sharing::Owner,
         reserved: 0,
@@ -25,7 +25,9 @@ fn claim(key: u128, limit: u32) -> Claim {
 }
 
 fn decide(counters: &mut Counters, claims: &[Claim]) -> bool {
-    counters.decide(claims, Purpose::Decide, NOW).is_allowed
+    counters
+        .decide(claims, DecisionMode::Decide, NOW)
+        .is_allowed
 }
 
 fn one(counters: &mut Counters, claim: &Claim) -> bool {
@@ -33,17 +35,17 @@ fn one(counters: &mut Counters, claim: &Claim) -> bool {
 }
 
 fn remaining(counters: &mut Counters, claim: &Claim) -> u32 {
-    let decision = counters.decide(std::slice::from_ref(claim), Purpose::Explain, NOW);
-    decision.findings[0].remaining
+    let decision = counters.decide(std::slice::from_ref(claim), DecisionMode::Explain, NOW);
+    decision.results[0].remaining
 }
 
 #[test]
-fn a_counter_is_a_line_of_the_cache() {
+fn entry_fits_one_cache_line() {
     assert_eq!(size_of::<Entry>(), 64);
 }
 
 #[test]
-fn a_request_takes_all_that_it_needs_or_nothing() {
+fn request_consumes_all_or_nothing() {
     let mut counters = Counters::new(9);
     let (tenant, user) = (claim(1, 5), claim(2, 1));
     assert!(decide(&mut counters, &[tenant.clone(), user.clone()]));
@@ -53,7 +55,7 @@ fn a_request_takes_all_that_it_needs_or_nothing() {
 }
 
 #[test]
-fn a_share_counts_what_goes_on_whatever_other_rules_say_without_the_owner() {
+fn local_fallback_counts_only_allowed_requests() {
     let mut counters = Counters::new(10);
     let mut allowed = |on_partition| {
         let other = Claim {
@@ -62,20 +64,30 @@ fn a_share_counts_what_goes_on_whatever_other_rules_say_without_the_owner() {
         };
         let claims = [claim(4, 9), other];
         let found = (0..10).map(|_| {
-            crate::decide_alone(&claims, 3, |it| counters.decide(it, Purpose::Decide, NOW))
+            crate::decide_local_fallback(&claims, 3, |it| {
+                counters.decide(it, DecisionMode::Decide, NOW)
+            })
         });
-        found.filter(|found| found.iter().all(|it| it.fits)).count()
+        found
+            .filter(|found| found.iter().all(|it| it.is_within_limit))
+            .count()
     };
     assert_eq!(allowed(OnPartition::Deny), 0);
     assert_eq!(allowed(OnPartition::Allow), 3);
 }
 
 #[test]
-fn two_parts_of_a_request_share_a_counter() {
+fn two_descriptors_share_a_counter() {
     let mut counters = Counters::new(9);
     let twice = |limit| {
         let (first, second) = (claim(1, limit), claim(1, limit));
-        [first, Claim { ask: 1, ..second }]
+        [
+            first,
+            Claim {
+                descriptor: 1,
+                ..second
+            },
+        ]
     };
     assert!(!decide(&mut counters, &twice(1)));
     assert_eq!(remaining(&mut counters, &claim(1, 1)), 1);
@@ -84,7 +96,7 @@ fn two_parts_of_a_request_share_a_counter() {
 }
 
 #[test]
-fn a_shadow_counts_what_would_go_on_and_never_refuses() {
+fn shadow_mode_counts_and_never_refuses() {
     let mut counters = Counters::new(9);
     let shadow = Claim {
         is_shadow: true,
@@ -92,15 +104,15 @@ fn a_shadow_counts_what_would_go_on_and_never_refuses() {
     };
     let fits = [(); 4].map(|()| {
         let claims = std::slice::from_ref(&shadow);
-        let decision = counters.decide(claims, Purpose::Decide, NOW);
+        let decision = counters.decide(claims, DecisionMode::Decide, NOW);
         assert!(decision.is_allowed);
-        decision.findings[0].fits
+        decision.results[0].is_within_limit
     });
     assert_eq!(fits, [true, true, false, false]);
 }
 
 #[test]
-fn who_asks_or_gives_back_takes_nothing() {
+fn zero_cost_and_refund_consume_nothing() {
     let mut counters = Counters::new(9);
     let (take, mut ask) = (claim(1, 1), claim(1, 1));
     ask.cost = 0;
@@ -108,7 +120,7 @@ fn who_asks_or_gives_back_takes_nothing() {
     assert!(one(&mut counters, &take));
     assert!(!one(&mut counters, &ask));
     let back = Claim {
-        act: Act::GiveBack,
+        action: Action::Refund,
         ..take
     };
     assert!(one(&mut counters, &back));
@@ -119,34 +131,34 @@ fn who_asks_or_gives_back_takes_nothing() {
 fn a_clock_that_is_set_back_changes_nothing() {
     let mut counters = Counters::new(9);
     assert!(decide(&mut counters, &[claim(1, 1)]));
-    let told = counters.decide(&[claim(1, 1)], Purpose::Decide, NOW - 3600 * SECOND);
-    assert_eq!(told.findings[0].wait, Some(SECOND));
+    let told = counters.decide(&[claim(1, 1)], DecisionMode::Decide, NOW - 3600 * SECOND);
+    assert_eq!(told.results[0].retry_after, Some(SECOND));
 }
 
 #[test]
-fn what_logs_remember_is_given_back_though_nobody_asks() {
+fn sweep_frees_expired_logs() {
     let mut counters = Counters::new(9);
     assert!(decide(&mut counters, &[claim(1, 1), claim(2, 1)]));
-    counters.tidy(NOW + SECOND - 1);
-    assert!(!counters.room.is_empty());
-    counters.tidy(NOW + SECOND);
-    assert!(counters.room.is_empty());
+    counters.sweep(NOW + SECOND - 1);
+    assert!(!counters.log_budget.is_empty());
+    counters.sweep(NOW + SECOND);
+    assert!(counters.log_budget.is_empty());
 }
 
 proptest! {
     /// A full table refuses new keys and keeps existing ones, so no key exceeds its limit in any second.
     #[test]
-    fn no_memory_is_a_second_budget(
+    fn full_table_never_exceeds_a_limit(
         requests in prop::collection::vec((0_u128..12, 0_u64..SECOND / 4), 1..300),
         most in 1_usize..8,
     ) {
         let (mut counters, mut now) = (Counters::new(most), NOW);
         // An exhausted log budget refuses early, which is tested elsewhere.
-        counters.room = Room::new(usize::MAX);
+        counters.log_budget = LogBudget::new(usize::MAX);
         let mut taken = BTreeMap::<u128, Vec<Micros>>::new();
         for (key, after) in requests {
             now += after;
-            let decision = counters.decide(&[claim(key, 3)], Purpose::Decide, now);
+            let decision = counters.decide(&[claim(key, 3)], DecisionMode::Decide, now);
             let of_key = taken.entry(key).or_default();
             of_key.retain(|at| at + SECOND > now);
             let in_use = |taken: &BTreeMap<u128, Vec<Micros>>| {
@@ -157,7 +169,7 @@ proptest! {
                 prop_assert!(of_key.len() <= 3);
                 prop_assert!(in_use(&taken) <= most);
             } else if of_key.len() < 3 {
-                prop_assert!(decision.findings[0].is_crowded_out);
+                prop_assert!(decision.results[0].is_out_of_capacity);
                 prop_assert!(of_key.is_empty() && in_use(&taken) == most);
             }
             prop_assert!(counters.len() <= most);

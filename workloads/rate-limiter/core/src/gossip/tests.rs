@@ -4,8 +4,8 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 
 use super::*;
-use crate::network::{Fate, Network, bad, calm, claim};
-use crate::{Algorithm, Counters, Purpose};
+use crate::test_network::{Delivery, Network, claim, lossy, reliable};
+use crate::{Algorithm, Counters, DecisionMode};
 
 const NOW: Micros = 20_000 * 86_400 * 1_000_000;
 const HOUR: Micros = 3_600_000_000;
@@ -15,28 +15,28 @@ const MEMBERS: usize = 3;
 enum Event {
     /// Time passes with gossip but no requests.
     Pass(Micros),
-    Ask(usize),
+    Request(usize),
     /// Cuts or heals the link between two members.
-    Cut(usize, usize, bool),
+    Partition(usize, usize, bool),
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
     let event = prop_oneof![
         8 => (0_u64..300_000).prop_map(Event::Pass),
         1 => (0_u64..3_000_000).prop_map(Event::Pass),
-        16 => (0..MEMBERS).prop_map(Event::Ask),
-        1 => (0..MEMBERS, 0..MEMBERS, any::<bool>()).prop_map(|(a, b, cut)| Event::Cut(a, b, cut)),
+        16 => (0..MEMBERS).prop_map(Event::Request),
+        1 => (0..MEMBERS, 0..MEMBERS, any::<bool>()).prop_map(|(a, b, cut)| Event::Partition(a, b, cut)),
     ];
     prop::collection::vec(event, 1..500)
 }
 
-fn id(member: usize) -> Id {
+fn id(member: usize) -> ProcessId {
     let (name, incarnation) = (format!("a-{member}"), member as u64 + 10);
-    Id { name, incarnation }
+    ProcessId { name, incarnation }
 }
 
 /// The most hits within any span of [`MAX_LAG`].
-fn most_at_once(taken: &[Micros]) -> usize {
+fn peak_within_max_lag(taken: &[Micros]) -> usize {
     let within = |(at, begun): (usize, &Micros)| {
         let later = taken[at..].iter();
         later.take_while(|it| **it <= begun + MAX_LAG).count()
@@ -50,7 +50,7 @@ struct Outcome {
     admitted: usize,
 }
 
-fn run(claim: &Claim, events: &[Event], fates: Vec<Fate>, heeds_silence: bool) -> Outcome {
+fn run(claim: &Claim, events: &[Event], fates: Vec<Delivery>, uses_fallback: bool) -> Outcome {
     let ring = Ring {
         version: 1,
         members: (0..MEMBERS)
@@ -61,7 +61,7 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Fate>, heeds_silence: bool) -
     let mut members: Vec<_> = (0..MEMBERS)
         .map(|member| {
             let mut gossip = Gossip::new(id(member));
-            gossip.meet(&ring);
+            gossip.set_ring(&ring);
             (gossip, Counters::new(1000))
         })
         .collect();
@@ -75,7 +75,7 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Fate>, heeds_silence: bool) -
     let number = |name: &str| (0..MEMBERS).find(|it| id(*it).name == name).unwrap();
     for event in events {
         match *event {
-            Event::Cut(a, b, is_cut) => (cut[a][b], cut[b][a]) = (is_cut, is_cut),
+            Event::Partition(a, b, is_cut) => (cut[a][b], cut[b][a]) = (is_cut, is_cut),
             Event::Pass(after) => {
                 let until = time + after;
                 while time < until {
@@ -87,7 +87,7 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Fate>, heeds_silence: bool) -
                         if !is_its_turn || time / (INTERVAL / 10) == before {
                             continue;
                         }
-                        for (to, news) in members[member].0.news(local(member, time)) {
+                        for (to, news) in members[member].0.next_messages(local(member, time)) {
                             if !cut[member][number(&to)] {
                                 network.send(time, number(&to), news);
                             }
@@ -95,26 +95,29 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Fate>, heeds_silence: bool) -
                     }
                     for (to, news) in network.due(time) {
                         let (gossip, counters) = &mut members[to];
-                        for amount in gossip.hear(news) {
-                            counters.count(&amount, local(to, time));
+                        for amount in gossip.receive(news) {
+                            counters.add_usage(&amount, local(to, time));
                         }
                     }
                 }
             }
-            Event::Ask(member) => {
+            Event::Request(member) => {
                 let now = local(member, time);
                 let (gossip, counters) = &mut members[member];
-                let claim = match heeds_silence {
-                    true => gossip.alone(claim, MEMBERS as u32, now),
+                let claim = match uses_fallback {
+                    true => gossip.with_fallback(claim, MEMBERS as u32, now),
                     false => claim.clone(),
                 };
                 let claims = std::slice::from_ref(&claim);
-                if !counters.decide(claims, Purpose::Decide, now).is_allowed {
+                if !counters
+                    .decide(claims, DecisionMode::Decide, now)
+                    .is_allowed
+                {
                     continue;
                 }
-                gossip.took(Amount {
+                gossip.record(Usage {
                     key: claim.key,
-                    root: claim.root,
+                    shard_key: claim.shard_key,
                     quota: claim.quota,
                     count: claim.cost,
                 });
@@ -124,7 +127,7 @@ fn run(claim: &Claim, events: &[Event], fates: Vec<Fate>, heeds_silence: bool) -
                     of_member.retain(|at| at + claim.quota.length() > time);
                 }
                 let others = (0..MEMBERS).filter(|it| *it != member);
-                let unheard: usize = others.map(|it| most_at_once(&taken[it])).sum();
+                let unheard: usize = others.map(|it| peak_within_max_lag(&taken[it])).sum();
                 let all: usize = taken.iter().map(Vec::len).sum();
                 let bound = claim.quota.limit as usize + unheard;
                 outcome.over = outcome.over.max(all.saturating_sub(bound));
@@ -141,8 +144,8 @@ fn claims() -> impl Strategy<Value = Claim> {
 
 proptest! {
     #[test]
-    fn more_than_the_limit_goes_on_only_by_what_was_let_through_unheard(
-        claim in claims(), events in events(), fates in bad(),
+    fn overshoot_is_bounded_by_usage_within_max_lag(
+        claim in claims(), events in events(), fates in lossy(),
     ) {
         prop_assert_eq!(run(&claim, &events, fates, true).over, 0);
     }
@@ -150,11 +153,11 @@ proptest! {
 
 /// Checks that the model catches the bug it is meant to catch.
 #[test]
-fn who_does_not_heed_silence_is_found_out() {
+fn test_detects_a_missing_fallback() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let (mut found, mut admitted) = (0, 0);
     for _ in 0..200 {
-        let drawn = (claims(), events(), bad()).new_tree(&mut runner).unwrap();
+        let drawn = (claims(), events(), lossy()).new_tree(&mut runner).unwrap();
         let (claim, events, fates) = drawn.current();
         found += usize::from(run(&claim, &events, fates.clone(), false).over > 0);
         admitted += run(&claim, &events, fates, true).admitted;
@@ -163,46 +166,46 @@ fn who_does_not_heed_silence_is_found_out() {
 }
 
 #[test]
-fn what_one_lets_through_the_others_know_soon() {
+fn usage_reaches_peers_quickly() {
     let claim = claim(Algorithm::SlidingLog, 9, 60, 1);
     let (pass, mut events) = (Event::Pass(3 * INTERVAL), vec![Event::Pass(10 * INTERVAL)]);
-    events.extend([Event::Ask(0); 5]);
+    events.extend([Event::Request(0); 5]);
     events.push(pass);
-    events.extend([Event::Ask(1); 9]);
+    events.extend([Event::Request(1); 9]);
     events.push(pass);
-    events.extend([Event::Ask(2); 9]);
-    assert_eq!(run(&claim, &events, calm(), true).admitted, 9);
+    events.extend([Event::Request(2); 9]);
+    assert_eq!(run(&claim, &events, reliable(), true).admitted, 9);
 }
 
 #[test]
-fn a_member_that_is_replaced_is_another() {
+fn restarted_peer_starts_a_new_sequence() {
     let mut gossip = Gossip::new(id(0));
     let ring = |incarnation| Ring {
         version: 1,
         members: [("a-0".to_owned(), 10), ("a-1".to_owned(), incarnation)].into(),
     };
-    gossip.meet(&ring(11));
-    let of = |incarnation, number| News {
-        from: Id {
+    gossip.set_ring(&ring(11));
+    let of = |incarnation, number| GossipMessage {
+        from: ProcessId {
             name: "a-1".into(),
             incarnation,
         },
-        number,
-        heard: (10, 0),
-        is_whole: true,
-        told: vec![(
+        sequence: number,
+        ack: (10, 0),
+        is_complete: true,
+        batches: vec![(
             number,
-            vec![Amount {
+            vec![Usage {
                 key: 1,
-                root: 1,
+                shard_key: 1,
                 quota: claim(Algorithm::SlidingLog, 9, 60, 1).quota,
                 count: 2,
             }],
         )],
     };
-    assert_eq!(gossip.hear(of(11, 5)).len(), 1);
-    assert_eq!(gossip.hear(of(11, 5)).len(), 0);
-    gossip.meet(&ring(12));
-    assert_eq!(gossip.hear(of(11, 6)).len(), 0);
-    assert_eq!(gossip.hear(of(12, 1)).len(), 1);
+    assert_eq!(gossip.receive(of(11, 5)).len(), 1);
+    assert_eq!(gossip.receive(of(11, 5)).len(), 0);
+    gossip.set_ring(&ring(12));
+    assert_eq!(gossip.receive(of(11, 6)).len(), 0);
+    assert_eq!(gossip.receive(of(12, 1)).len(), 1);
 }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 
 use super::*;
-use crate::network::{Fate, Network, bad, calm, claim};
+use crate::test_network::{Delivery, Network, claim, lossy, reliable};
 use crate::{Algorithm, Counters};
 
 const NOW: Micros = 20_000 * 86_400 * 1_000_000;
@@ -22,8 +22,8 @@ struct Step {
 
 #[derive(Clone, Debug)]
 enum Message {
-    Plea(usize, Plea),
-    Lent(u64, u128, Lent),
+    Request(usize, LeaseRequest),
+    Grant(u64, u128, LeaseGrant),
 }
 
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ struct Outcome {
     /// More was allowed than the algorithm permits.
     is_over: bool,
     /// Requests decided from a lease.
-    alone: usize,
+    from_lease: usize,
     /// The most quota that was really left when a single hit was refused.
     early: u32,
 }
@@ -65,10 +65,10 @@ fn claims() -> impl Strategy<Value = Claim> {
 }
 
 /// The holders' clocks run at `pace` percent of the owner's, with an offset of an hour.
-fn run(claim: &Claim, steps: &[Step], fates: Vec<Fate>, pace: u64) -> Outcome {
+fn run(claim: &Claim, steps: &[Step], fates: Vec<Delivery>, pace: u64) -> Outcome {
     let (mut owner, mut truth) = (Counters::new(1000), Counters::new(1000));
-    let mut purses: Vec<_> = (0..MEMBERS)
-        .map(|it| Purses::new(1000 * it as u64))
+    let mut caches: Vec<_> = (0..MEMBERS)
+        .map(|it| LeaseCache::new(1000 * it as u64))
         .collect();
     let (mut network, mut time, mut outcome) = (Network::new(fates), NOW, Outcome::default());
     let local = |member: usize, time: Micros| match member {
@@ -81,23 +81,24 @@ fn run(claim: &Claim, steps: &[Step], fates: Vec<Fate>, pace: u64) -> Outcome {
             time = until.min(time + 50_000);
             for (to, message) in network.due(time) {
                 match message {
-                    Message::Plea(from, Plea::Borrow { number, wanted, .. }) => {
-                        if let Some(lent) = owner.lend(number, &wanted, MEMBERS as u32, time) {
-                            network.send(time, from, Message::Lent(number, wanted.key, lent));
+                    Message::Request(from, LeaseRequest::Acquire { number, wanted, .. }) => {
+                        if let Some(lent) = owner.grant_lease(number, &wanted, MEMBERS as u32, time)
+                        {
+                            network.send(time, from, Message::Grant(number, wanted.key, lent));
                         }
                     }
-                    Message::Plea(_, Plea::Return { number, spent, .. }) => {
-                        owner.returned(number, spent, time);
+                    Message::Request(_, LeaseRequest::Return { number, spent, .. }) => {
+                        owner.return_lease(number, spent, time);
                     }
-                    Message::Lent(number, key, lent) => {
-                        purses[to].lent(number, key, lent, local(to, time));
+                    Message::Grant(number, key, lent) => {
+                        caches[to].on_grant(number, key, lent, local(to, time));
                     }
                 }
             }
-            owner.tidy(time);
-            for (member, purses) in purses.iter_mut().enumerate().skip(1) {
-                for plea in purses.tidy(local(member, time)) {
-                    network.send(time, 0, Message::Plea(member, plea));
+            owner.sweep(time);
+            for (member, caches) in caches.iter_mut().enumerate().skip(1) {
+                for request in caches.expire(local(member, time)) {
+                    network.send(time, 0, Message::Request(member, request));
                 }
             }
             if time == until {
@@ -111,23 +112,25 @@ fn run(claim: &Claim, steps: &[Step], fates: Vec<Fate>, pace: u64) -> Outcome {
         }];
         let alone = match member {
             0 => None,
-            _ => purses[member].spend(&claims, Purpose::Decide, now),
+            _ => caches[member].spend(&claims, DecisionMode::Decide, now),
         };
-        outcome.alone += usize::from(alone.is_some());
+        outcome.from_lease += usize::from(alone.is_some());
         let is_allowed = alone.is_some() || {
-            let decision = owner.decide(&claims, Purpose::Decide, time);
+            let decision = owner.decide(&claims, DecisionMode::Decide, time);
             if member > 0 {
-                for plea in purses[member].missed(&claims[0], now) {
-                    network.send(time, 0, Message::Plea(member, plea));
+                for request in caches[member].on_miss(&claims[0], now) {
+                    network.send(time, 0, Message::Request(member, request));
                 }
             }
             decision.is_allowed
         };
         match is_allowed {
-            true => outcome.is_over |= !truth.decide(&claims, Purpose::Decide, time).is_allowed,
+            true => {
+                outcome.is_over |= !truth.decide(&claims, DecisionMode::Decide, time).is_allowed
+            }
             false if step.cost == 1 => {
-                let seen = truth.decide(&claims, Purpose::Explain, time);
-                outcome.early = outcome.early.max(seen.findings[0].remaining);
+                let seen = truth.decide(&claims, DecisionMode::Explain, time);
+                outcome.early = outcome.early.max(seen.results[0].remaining);
             }
             false => {}
         }
@@ -137,31 +140,31 @@ fn run(claim: &Claim, steps: &[Step], fates: Vec<Fate>, pace: u64) -> Outcome {
 
 proptest! {
     #[test]
-    fn no_more_go_on_than_one_counter_allows(
-        claim in claims(), steps in steps(), fates in bad(), pace in 95_u64..=105,
+    fn leases_never_exceed_the_limit(
+        claim in claims(), steps in steps(), fates in lossy(), pace in 95_u64..=105,
     ) {
         prop_assert!(!run(&claim, &steps, fates, pace).is_over);
     }
 
     #[test]
-    fn while_messages_come_no_more_than_half_is_refused_early(
+    fn at_most_half_is_refused_early_on_a_reliable_network(
         claim in claims(), steps in steps(),
     ) {
-        let outcome = run(&claim, &steps, calm(), 100);
-        prop_assert!(outcome.early <= claim.quota.most() / 2, "{outcome:?}");
+        let outcome = run(&claim, &steps, reliable(), 100);
+        prop_assert!(outcome.early <= claim.quota.capacity() / 2, "{outcome:?}");
     }
 }
 
 /// Checks that the model catches the bug it is meant to catch, and that leases are really used.
 #[test]
-fn who_spends_after_the_time_is_found_out() {
+fn test_detects_spending_after_expiry() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let (mut found, mut alone) = (0, 0);
     for _ in 0..500 {
-        let drawn = (claims(), steps(), bad()).new_tree(&mut runner).unwrap();
+        let drawn = (claims(), steps(), lossy()).new_tree(&mut runner).unwrap();
         let (claim, steps, fates) = drawn.current();
         found += usize::from(run(&claim, &steps, fates.clone(), 20).is_over);
-        alone += run(&claim, &steps, fates, 100).alone;
+        alone += run(&claim, &steps, fates, 100).from_lease;
     }
     assert!(found > 0 && alone > 10_000, "{found}, {alone}");
 }

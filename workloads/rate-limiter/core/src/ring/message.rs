@@ -4,8 +4,8 @@
 //! returns its own ring, so both move to the newer one before anything is decided.
 
 use super::Ring;
-use crate::codec::{Malformed, Reader, place, put_quota, put_text};
-use crate::{Act, Claim, Finding, OnPartition, Purpose, Sharing, Source};
+use crate::codec::{Malformed, Reader, index_of, put_quota, put_text};
+use crate::{Action, Claim, ClaimResult, DecisionMode, OnPartition, Sharing, Source};
 
 /// The first byte of a request. Notifications use other values.
 pub(super) const KIND: u8 = 0;
@@ -13,31 +13,31 @@ pub(super) const KIND: u8 = 0;
 /// In wire order.
 const ON_PARTITION: [OnPartition; 3] = [OnPartition::Local, OnPartition::Deny, OnPartition::Allow];
 /// In wire order. Only rules with `overdraft` send `Charge`, and a group accepts those from feature level 2.
-const ACTS: [Act; 3] = [Act::Take, Act::GiveBack, Act::Charge];
+const ACTIONS: [Action; 3] = [Action::Consume, Action::Refund, Action::Charge];
 
 /// Asks an owner to decide claims.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct DecideRequest {
     /// The correlation number, echoed in the response.
     pub number: u64,
     /// The ring version under which the recipient owns the counters.
     pub version: u64,
     /// Whether to consume, reserve, commit or only report.
-    pub purpose: Purpose,
+    pub mode: DecisionMode,
     /// Sorted by `descriptor`. At most 65,535.
     pub claims: Vec<Claim>,
 }
 
 /// The owner's response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct DecideResponse {
     /// The request's number.
     pub number: u64,
     /// One result per claim, or the responder's ring if it may not decide all of them now.
-    pub findings: Result<Vec<Finding>, Ring>,
+    pub results: Result<Vec<ClaimResult>, Ring>,
 }
 
-impl Question {
+impl DecideRequest {
     /// Encodes the request.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
@@ -45,23 +45,23 @@ impl Question {
         out.push(KIND);
         out.extend(self.number.to_be_bytes());
         out.extend(self.version.to_be_bytes());
-        let (purpose, request) = match self.purpose {
-            Purpose::Decide => (0, 0),
-            Purpose::Explain => (1, 0),
-            Purpose::Reserve(request) => (2, request),
-            Purpose::Commit(request) => (3, request),
+        let (purpose, request) = match self.mode {
+            DecisionMode::Decide => (0, 0),
+            DecisionMode::Explain => (1, 0),
+            DecisionMode::Reserve(request) => (2, request),
+            DecisionMode::Commit(request) => (3, request),
         };
         out.push(purpose);
         out.extend(request.to_be_bytes());
         out.extend((self.claims.len() as u16).to_be_bytes());
         for claim in &self.claims {
-            out.extend((claim.ask as u16).to_be_bytes());
+            out.extend((claim.descriptor as u16).to_be_bytes());
             out.extend(claim.key.to_be_bytes());
-            out.extend(claim.root.to_be_bytes());
+            out.extend(claim.shard_key.to_be_bytes());
             out.extend(claim.cost.to_be_bytes());
-            out.push(place(&ACTS, &claim.act));
+            out.push(index_of(&ACTIONS, &claim.action));
             out.push(u8::from(claim.is_shadow));
-            out.push(place(&ON_PARTITION, &claim.on_partition));
+            out.push(index_of(&ON_PARTITION, &claim.on_partition));
             put_quota(&mut out, &claim.quota);
         }
         out
@@ -74,22 +74,22 @@ impl Question {
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader(bytes);
         reader.one_of(&[KIND])?;
-        let (number, version) = (reader.long()?, reader.long()?);
-        let purpose = match (reader.byte()?, reader.long()?) {
-            (0, 0) => Purpose::Decide,
-            (1, 0) => Purpose::Explain,
-            (2, request) => Purpose::Reserve(request),
-            (3, request) => Purpose::Commit(request),
+        let (number, version) = (reader.u64()?, reader.u64()?);
+        let purpose = match (reader.u8()?, reader.u64()?) {
+            (0, 0) => DecisionMode::Decide,
+            (1, 0) => DecisionMode::Explain,
+            (2, request) => DecisionMode::Reserve(request),
+            (3, request) => DecisionMode::Commit(request),
             _ => return Err(Malformed),
         };
-        let count = reader.short()?;
-        let claims = reader.all(count, claim)?;
-        let is_sorted = claims.is_sorted_by_key(|claim| claim.ask);
+        let count = reader.u16()?;
+        let claims = reader.read_to_end(count, claim)?;
+        let is_sorted = claims.is_sorted_by_key(|claim| claim.descriptor);
         is_sorted
             .then_some(Self {
                 number,
                 version,
-                purpose,
+                mode: purpose,
                 claims,
             })
             .ok_or(Malformed)
@@ -98,12 +98,12 @@ impl Question {
 
 fn claim(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
     Ok(Claim {
-        ask: reader.short()?,
+        descriptor: reader.u16()?,
         rule: None,
         key: u128::from_be_bytes(reader.bytes()?),
-        root: reader.long()?,
-        cost: reader.number()?,
-        act: reader.one_of(&ACTS)?,
+        shard_key: reader.u64()?,
+        cost: reader.u32()?,
+        action: reader.one_of(&ACTIONS)?,
         is_shadow: reader.one_of(&[false, true])?,
         on_partition: reader.one_of(&ON_PARTITION)?,
         // The sender handles these.
@@ -113,28 +113,28 @@ fn claim(reader: &mut Reader<'_>) -> Result<Claim, Malformed> {
     })
 }
 
-impl Answer {
+impl DecideResponse {
     /// Encodes the response.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let findings = self.findings.as_deref().unwrap_or_default();
+        let findings = self.results.as_deref().unwrap_or_default();
         let mut out = Vec::with_capacity(11 + 38 * findings.len());
         out.extend(self.number.to_be_bytes());
-        out.push(u8::from(self.findings.is_ok()));
-        if let Err(ring) = &self.findings {
+        out.push(u8::from(self.results.is_ok()));
+        if let Err(ring) = &self.results {
             put_ring(&mut out, ring);
             return out;
         }
         out.extend((findings.len() as u16).to_be_bytes());
         for finding in findings {
-            out.push(u8::from(finding.fits));
-            out.push(u8::from(finding.is_crowded_out));
+            out.push(u8::from(finding.is_within_limit));
+            out.push(u8::from(finding.is_out_of_capacity));
             out.extend(finding.remaining.to_be_bytes());
-            out.extend(finding.fresh_in.to_be_bytes());
-            out.extend(finding.wait.unwrap_or(u64::MAX).to_be_bytes());
+            out.extend(finding.reset_after.to_be_bytes());
+            out.extend(finding.retry_after.unwrap_or(u64::MAX).to_be_bytes());
             out.extend(finding.delay.to_be_bytes());
             out.extend(match finding.source {
-                Source::Doubt(rest) => rest.to_be_bytes(),
+                Source::InDoubt(rest) => rest.to_be_bytes(),
                 _ => [0; 8],
             });
         }
@@ -147,15 +147,18 @@ impl Answer {
     /// The bytes are malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
         let mut reader = Reader(bytes);
-        let number = reader.long()?;
+        let number = reader.u64()?;
         let findings = match reader.one_of(&[false, true])? {
             true => {
-                let count = reader.short()?;
-                Ok(reader.all(count, finding)?)
+                let count = reader.u16()?;
+                Ok(reader.read_to_end(count, claim_result)?)
             }
             false => Err(ring(reader)?),
         };
-        Ok(Self { number, findings })
+        Ok(Self {
+            number,
+            results: findings,
+        })
     }
 }
 
@@ -171,25 +174,25 @@ pub(super) fn put_ring(out: &mut Vec<u8>, ring: &Ring) {
 
 /// Decodes a ring, which must end the message.
 pub(super) fn ring(mut reader: Reader<'_>) -> Result<Ring, Malformed> {
-    let (version, count) = (reader.long()?, reader.short()?);
-    let members = reader.all(count, |reader| Ok((reader.text()?, reader.long()?)))?;
+    let (version, count) = (reader.u64()?, reader.u16()?);
+    let members = reader.read_to_end(count, |reader| Ok((reader.text()?, reader.u64()?)))?;
     Ok(Ring {
         version,
         members: members.into_iter().collect(),
     })
 }
 
-fn finding(reader: &mut Reader<'_>) -> Result<Finding, Malformed> {
-    Ok(Finding {
-        fits: reader.one_of(&[false, true])?,
-        is_crowded_out: reader.one_of(&[false, true])?,
-        remaining: reader.number()?,
-        fresh_in: reader.long()?,
-        wait: Some(reader.long()?).filter(|wait| *wait != u64::MAX),
-        delay: reader.long()?,
-        source: match reader.long()? {
+fn claim_result(reader: &mut Reader<'_>) -> Result<ClaimResult, Malformed> {
+    Ok(ClaimResult {
+        is_within_limit: reader.one_of(&[false, true])?,
+        is_out_of_capacity: reader.one_of(&[false, true])?,
+        remaining: reader.u32()?,
+        reset_after: reader.u64()?,
+        retry_after: Some(reader.u64()?).filter(|wait| *wait != u64::MAX),
+        delay: reader.u64()?,
+        source: match reader.u64()? {
             0 => Source::Counter,
-            rest => Source::Doubt(rest),
+            rest => Source::InDoubt(rest),
         },
     })
 }
@@ -210,7 +213,7 @@ mod tests {
                 any::<u128>(),
                 any::<u64>(),
                 any::<u32>(),
-                0..ACTS.len(),
+                0..ACTIONS.len(),
                 any::<bool>(),
             ),
             (
@@ -222,12 +225,12 @@ mod tests {
             ),
         );
         let one = one.prop_map(|((key, root, cost, act, is_shadow), quota)| Claim {
-            ask: 0,
+            descriptor: 0,
             rule: None,
             key,
-            root,
+            shard_key: root,
             cost,
-            act: ACTS[act],
+            action: ACTIONS[act],
             is_shadow,
             sharing: Sharing::Owner,
             reserved: 0,
@@ -246,7 +249,7 @@ mod tests {
             claims
                 .iter_mut()
                 .enumerate()
-                .for_each(|(at, claim)| claim.ask = at / 2);
+                .for_each(|(at, claim)| claim.descriptor = at / 2);
             claims
         };
         prop::collection::vec(one, 0..9).prop_map(numbered)
@@ -254,40 +257,40 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_sent_is_what_comes(number in any::<u64>(), claims in claims()) {
-            let findings = claims.iter().map(|claim| Finding {
-                fits: claim.is_shadow,
-                is_crowded_out: !claim.is_shadow,
+        fn request_and_response_round_trip(number in any::<u64>(), claims in claims()) {
+            let findings = claims.iter().map(|claim| ClaimResult {
+                is_within_limit: claim.is_shadow,
+                is_out_of_capacity: !claim.is_shadow,
                 remaining: claim.cost,
-                fresh_in: claim.root,
-                wait: claim.is_shadow.then_some(claim.root >> 1),
+                reset_after: claim.shard_key,
+                retry_after: claim.is_shadow.then_some(claim.shard_key >> 1),
                 delay: 7,
-                source: [Source::Counter, Source::Doubt(9)][claim.ask % 2],
+                source: [Source::Counter, Source::InDoubt(9)][claim.descriptor % 2],
             });
             let findings = Some(findings.collect()).filter(|_| number % 2 == 0);
             let findings = findings.ok_or_else(|| Ring {
                 version: number,
                 members: (0..number % 4).map(|it| (format!("a-{it}"), number ^ it)).collect(),
             });
-            let answer = Answer { number, findings };
-            prop_assert_eq!(Answer::decode(&answer.encode()), Ok(answer));
+            let answer = DecideResponse { number, results: findings };
+            prop_assert_eq!(DecideResponse::decode(&answer.encode()), Ok(answer));
             let purpose = [
-                Purpose::Decide,
-                Purpose::Explain,
-                Purpose::Reserve(number),
-                Purpose::Commit(!number),
+                DecisionMode::Decide,
+                DecisionMode::Explain,
+                DecisionMode::Reserve(number),
+                DecisionMode::Commit(!number),
             ][number as usize % 4];
-            let question = Question { number, version: !number, purpose, claims };
+            let question = DecideRequest { number, version: !number, mode: purpose, claims };
             let bytes = question.encode();
             for end in 0..bytes.len() {
-                prop_assert_eq!(Question::decode(&bytes[..end]), Err(Malformed));
+                prop_assert_eq!(DecideRequest::decode(&bytes[..end]), Err(Malformed));
             }
-            prop_assert_eq!(Question::decode(&bytes), Ok(question));
+            prop_assert_eq!(DecideRequest::decode(&bytes), Ok(question));
         }
 
         #[test]
         fn no_bytes_make_it_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
-            let _ = (Question::decode(&bytes), Answer::decode(&bytes));
+            let _ = (DecideRequest::decode(&bytes), DecideResponse::decode(&bytes));
         }
     }
 }

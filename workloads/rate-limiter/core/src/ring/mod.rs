@@ -18,12 +18,12 @@
 //! The new owner need not wait if the old one acknowledges the new ring. The acknowledgement follows the handed-over counters,
 //! so the new owner continues from their state.
 
-mod deeds;
+mod change;
+mod loss_tracker;
 mod machine;
 mod message;
-mod notice;
-mod seat;
-mod succession;
+mod notification;
+mod ownership_lease;
 
 use std::collections::BTreeMap;
 use std::hash::Hasher;
@@ -33,12 +33,12 @@ use siphasher::sip::SipHasher13;
 use siphasher::sip128::Hasher128;
 
 pub use crate::codec::Malformed;
-pub use deeds::{Deeds, Vouched};
+pub use change::{RingChange, is_gossip_key, is_replicated_key};
+pub use loss_tracker::{HandoverReceipt, LossTracker};
 pub use machine::{Machine, read_ring, read_rules};
-pub use message::{Answer, Question};
-pub use notice::{Message, Notice};
-pub use seat::{LAPSE, LEASE, Seat};
-pub use succession::{Succession, is_everybodys, outlives_its_owner};
+pub use message::{DecideRequest, DecideResponse};
+pub use notification::{Message, Notification};
+pub use ownership_lease::{OWNERSHIP_LEASE, OwnershipLease, TAKEOVER_DELAY};
 
 /// The key for hashing counter keys. It is derived from the cluster's UID, so all members agree and clients cannot guess it.
 #[must_use]
@@ -52,7 +52,7 @@ pub fn secret(cluster: &str) -> (u64, u64) {
 /// Identifies one process of a member. Its in-memory counters end with it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Id {
+pub struct ProcessId {
     /// The pod's name.
     pub name: String,
     /// Chosen at random when the process starts.
@@ -76,12 +76,12 @@ pub enum Command {
     /// Adds a process to the ring, or replaces the previous process of that name.
     Join {
         /// The joining process.
-        id: Id,
+        id: ProcessId,
         /// The incarnation expected under that name. This compare-and-swap makes a delayed join of an old process a no-op.
         replaces: Option<u64>,
     },
     /// Removes a process from the ring.
-    Leave(Id),
+    Leave(ProcessId),
     /// Stores the rules, unless newer ones are stored. The state machine treats them as opaque text.
     Rules {
         /// Rises with every change of the rules.
@@ -116,28 +116,28 @@ impl Command {
 /// Shard keys map to this many slots, and each slot has one owner. This is enough to balance a hundred members.
 const SLOTS: u16 = 4096;
 
-fn slot(root: u64) -> u16 {
-    (root % u64::from(SLOTS)) as u16
+fn slot(shard_key: u64) -> u16 {
+    (shard_key % u64::from(SLOTS)) as u16
 }
 
-fn weight(name: &str, root: u64) -> u64 {
+fn rendezvous_weight(name: &str, shard_key: u64) -> u64 {
     let mut hasher = SipHasher13::new();
     hasher.write(name.as_bytes());
-    hasher.write_u16(slot(root));
+    hasher.write_u16(slot(shard_key));
     hasher.finish()
 }
 
 impl Ring {
     /// Whether a process is in the ring.
     #[must_use]
-    pub fn has(&self, id: &Id) -> bool {
+    pub fn has(&self, id: &ProcessId) -> bool {
         self.members.get(&id.name) == Some(&id.incarnation)
     }
 
     /// The processes.
-    pub fn ids(&self) -> impl Iterator<Item = Id> {
+    pub fn ids(&self) -> impl Iterator<Item = ProcessId> {
         let members = self.members.iter();
-        members.map(|(name, incarnation)| Id {
+        members.map(|(name, incarnation)| ProcessId {
             name: name.clone(),
             incarnation: *incarnation,
         })
@@ -145,9 +145,9 @@ impl Ring {
 
     /// The process of a name.
     #[must_use]
-    pub fn id(&self, name: &str) -> Option<Id> {
+    pub fn id(&self, name: &str) -> Option<ProcessId> {
         let (name, incarnation) = self.members.get_key_value(name)?;
-        Some(Id {
+        Some(ProcessId {
             name: name.clone(),
             incarnation: *incarnation,
         })
@@ -155,31 +155,32 @@ impl Ring {
 
     /// Whether no process has ever left or been replaced.
     #[must_use]
-    pub fn is_first(&self) -> bool {
+    pub fn has_only_grown(&self) -> bool {
         self.version == self.members.len() as u64
     }
 
     /// The owner of a shard key, by rendezvous hashing (highest random weight). A join or leave moves only that member's keys.
     #[must_use]
-    pub fn owner(&self, root: u64) -> Option<&str> {
+    pub fn owner(&self, shard_key: u64) -> Option<&str> {
         let names = self.members.keys().map(String::as_str);
-        names.max_by_key(|name| weight(name, root))
+        names.max_by_key(|name| rendezvous_weight(name, shard_key))
     }
 
     /// Whether `name` is the owner. Faster than `owner` in a large ring, since it stops at the first higher weight.
-    fn owns(&self, name: &str, root: u64) -> bool {
-        let own = weight(name, root);
+    fn owns(&self, name: &str, shard_key: u64) -> bool {
+        let own = rendezvous_weight(name, shard_key);
         let mut others = self.members.keys().filter(|other| *other != name);
-        self.members.contains_key(name) && others.all(|other| weight(other, root) < own)
+        self.members.contains_key(name)
+            && others.all(|other| rendezvous_weight(other, shard_key) < own)
     }
 
     /// The member that takes over a shard key if `owner` leaves. `None` if `owner` does not own it.
     #[must_use]
-    pub fn next_after(&self, owner: &str, root: u64) -> Option<&str> {
-        let owns = self.owner(root) == Some(owner);
+    pub fn successor(&self, owner: &str, shard_key: u64) -> Option<&str> {
+        let owns = self.owner(shard_key) == Some(owner);
         let names = self.members.keys().map(String::as_str);
         let others = names.filter(|name| owns && *name != owner);
-        others.max_by_key(|name| weight(name, root))
+        others.max_by_key(|name| rendezvous_weight(name, shard_key))
     }
 
     /// Applies a command. Returns whether the ring changed.
@@ -211,9 +212,9 @@ impl Ring {
 mod tests {
     use super::*;
 
-    fn id(name: &str, incarnation: u64) -> Id {
+    fn id(name: &str, incarnation: u64) -> ProcessId {
         let name = name.to_owned();
-        Id { name, incarnation }
+        ProcessId { name, incarnation }
     }
 
     fn ring(members: usize) -> Ring {
@@ -242,19 +243,19 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_or_will_be_its_own_moves_with_a_member() {
+    fn only_the_changed_members_keys_move() {
         let (three, four) = (ring(3), ring(4));
         let mut two = ring(3);
         two.apply(Command::Leave(id("a-1", 1)));
         let mut moved = 0;
-        for root in 0..10_000 {
-            let (before, after) = (three.owner(root), four.owner(root));
+        for shard_key in 0..10_000 {
+            let (before, after) = (three.owner(shard_key), four.owner(shard_key));
             assert_eq!(
-                three.next_after("a-1", root).is_some(),
+                three.successor("a-1", shard_key).is_some(),
                 before == Some("a-1")
             );
-            if let Some(next) = three.next_after("a-1", root) {
-                assert_eq!(two.owner(root), Some(next));
+            if let Some(next) = three.successor("a-1", shard_key) {
+                assert_eq!(two.owner(shard_key), Some(next));
             }
             if before != after {
                 assert_eq!(after, Some("a-3"));

@@ -5,74 +5,76 @@ use std::hash::Hash;
 use hashbrown::Equivalent;
 use ipnet::IpNet;
 
-use super::{Map, Rule, Test, subnet};
+use super::{Map, Matcher, Rule, subnet};
 
 /// The rules of one domain, by descriptor key.
 #[derive(Debug, Default)]
 pub struct Index {
-    keys: Map<String, Key>,
+    keys: Map<String, KeyIndex>,
     /// Rules without conditions or keys, which always match.
     always: Vec<usize>,
 }
 
 #[derive(Debug, Default)]
-struct Key {
+struct KeyIndex {
     /// Rules that need the key, with any value.
     any: Vec<usize>,
-    is: Map<String, Vec<usize>>,
+    exact: Map<String, Vec<usize>>,
     /// Grouped by prefix length: a search takes one lookup per distinct length.
-    begins: Vec<(usize, Map<String, Vec<usize>>)>,
-    within: Vec<(u8, Map<IpNet, Vec<usize>>)>,
+    prefixes: Vec<(usize, Map<String, Vec<usize>>)>,
+    networks: Vec<(u8, Map<IpNet, Vec<usize>>)>,
 }
 
 /// An index term: a key and a condition on its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Place<'r> {
+enum Term<'r> {
     Any(&'r str),
-    Is(&'r str, &'r str),
-    Begins(&'r str, &'r str),
-    Within(&'r str, IpNet),
+    Exact(&'r str, &'r str),
+    Prefix(&'r str, &'r str),
+    Network(&'r str, IpNet),
 }
 
-fn places(rule: &Rule) -> impl Iterator<Item = Place<'_>> {
+fn terms(rule: &Rule) -> impl Iterator<Item = Term<'_>> {
     let conditions = rule.when.iter().map(|condition| {
         let key = condition.key.as_str();
-        match &condition.test {
-            Test::Is(text) => Place::Is(key, text),
-            Test::Begins(text) => Place::Begins(key, text),
-            Test::Within(network) => Place::Within(key, network.trunc()),
+        match &condition.matcher {
+            Matcher::Exact(text) => Term::Exact(key, text),
+            Matcher::Prefix(text) => Term::Prefix(key, text),
+            Matcher::Network(network) => Term::Network(key, network.trunc()),
         }
     });
-    conditions.chain(rule.by.iter().map(|key| Place::Any(key)))
+    conditions.chain(rule.by.iter().map(|key| Term::Any(key)))
 }
 
 impl Index {
     pub fn new(rules: &[(usize, &Rule)]) -> Self {
-        let mut shared = Map::<Place<'_>, usize>::default();
-        for place in rules.iter().flat_map(|(_, rule)| places(rule)) {
-            *shared.entry(place).or_default() += 1;
+        let mut shared = Map::<Term<'_>, usize>::default();
+        for term in rules.iter().flat_map(|(_, rule)| terms(rule)) {
+            *shared.entry(term).or_default() += 1;
         }
         let mut index = Self::default();
         for (at, rule) in rules {
-            match places(rule).min_by_key(|place| shared[place]) {
-                Some(place) => index.put(place, *at),
+            match terms(rule).min_by_key(|term| shared[term]) {
+                Some(term) => index.put(term, *at),
                 None => index.always.push(*at),
             }
         }
         index
     }
 
-    fn put(&mut self, place: Place<'_>, at: usize) {
-        let (Place::Any(name)
-        | Place::Is(name, _)
-        | Place::Begins(name, _)
-        | Place::Within(name, _)) = place;
+    fn put(&mut self, term: Term<'_>, at: usize) {
+        let (Term::Any(name)
+        | Term::Exact(name, _)
+        | Term::Prefix(name, _)
+        | Term::Network(name, _)) = term;
         let key = self.keys.entry(name.to_owned()).or_default();
-        let rules = match place {
-            Place::Any(_) => &mut key.any,
-            Place::Is(_, text) => key.is.entry(text.to_owned()).or_default(),
-            Place::Begins(_, text) => of_length(&mut key.begins, text.len(), text.to_owned()),
-            Place::Within(_, network) => of_length(&mut key.within, network.prefix_len(), network),
+        let rules = match term {
+            Term::Any(_) => &mut key.any,
+            Term::Exact(_, text) => key.exact.entry(text.to_owned()).or_default(),
+            Term::Prefix(_, text) => of_length(&mut key.prefixes, text.len(), text.to_owned()),
+            Term::Network(_, network) => {
+                of_length(&mut key.networks, network.prefix_len(), network)
+            }
         };
         rules.push(at);
     }
@@ -88,22 +90,22 @@ impl Index {
     }
 }
 
-impl Key {
+impl KeyIndex {
     fn find(&self, value: &str, found: &mut Vec<usize>) {
         found.extend(&self.any);
-        add(&self.is, value, found);
-        for (length, rules) in &self.begins {
+        add(&self.exact, value, found);
+        for (length, rules) in &self.prefixes {
             if let Some(begin) = value.get(..*length) {
                 add(rules, begin, found);
             }
         }
-        if self.within.is_empty() {
+        if self.networks.is_empty() {
             return;
         }
         let Some(subnet) = subnet(value) else {
             return;
         };
-        for (length, rules) in &self.within {
+        for (length, rules) in &self.networks {
             if let Ok(network) = IpNet::new(subnet.addr(), *length) {
                 add(rules, &network.trunc(), found);
             }

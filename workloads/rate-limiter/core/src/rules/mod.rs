@@ -13,7 +13,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
-use crate::{Act, Claim, Micros, OnPartition, Quota, Sharing};
+use crate::{Action, Claim, Micros, OnPartition, Quota, Sharing};
 
 use index::Index;
 
@@ -97,23 +97,23 @@ pub struct Condition {
     /// The entry's key.
     pub key: String,
     /// Must match at least one value of the key.
-    pub test: Test,
+    pub matcher: Matcher,
 }
 
 /// Matches a descriptor value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Test {
+pub enum Matcher {
     /// The value equals this string.
-    Is(String),
+    Exact(String),
     /// The value starts with this string.
-    Begins(String),
+    Prefix(String),
     /// The value is an address or a subnet within this network.
-    Within(IpNet),
+    Network(IpNet),
 }
 
 /// A rate limit descriptor, as in Envoy, with its domain and hits.
 #[derive(Clone, Copy, Debug)]
-pub struct Ask<'a> {
+pub struct Descriptor<'a> {
     /// Selects the rules.
     pub domain: &'a str,
     /// Keys and values.
@@ -121,20 +121,20 @@ pub struct Ask<'a> {
     /// The number of hits.
     pub cost: u32,
     /// Whether the hits are consumed or refunded.
-    pub act: Act,
+    pub action: Action,
     /// A limit sent with the request. It applies instead of all rules.
-    pub own: Option<Quota>,
+    pub limit_override: Option<Quota>,
 }
 
 /// A compiled rule set.
 #[derive(Debug)]
 pub struct Rules {
     rules: Vec<Compiled>,
-    of_domains: Map<String, Index>,
-    of_all: Index,
+    by_domain: Map<String, Index>,
+    any_domain: Index,
     /// The key prefix for limit overrides.
-    own: SipHasher13,
-    roots: SipHasher13,
+    override_hasher: SipHasher13,
+    shard_hasher: SipHasher13,
 }
 
 #[derive(Debug)]
@@ -146,7 +146,7 @@ struct Compiled {
 }
 
 /// Counters of windows longer than this are replicated and checkpointed.
-pub(crate) const LONG: Micros = 3_600_000_000;
+pub(crate) const LONG_WINDOW: Micros = 3_600_000_000;
 
 /// Terminates a hashed string. It never occurs in UTF-8, so `ab`, `c` differs from `a`, `bc`.
 const END: u8 = 0xff;
@@ -186,10 +186,10 @@ impl Rules {
         text(&mut own, "");
         Self {
             rules: compiled.collect(),
-            of_domains,
-            of_all,
-            own,
-            roots: blank,
+            by_domain: of_domains,
+            any_domain: of_all,
+            override_hasher: own,
+            shard_hasher: blank,
         }
     }
 
@@ -220,15 +220,21 @@ impl Rules {
 
     /// The claims of a request with these descriptors.
     #[must_use]
-    pub fn claims(&self, asks: &[Ask<'_>]) -> RequestClaims {
+    pub fn claims(&self, descriptors: &[Descriptor<'_>]) -> RequestClaims {
         let mut request = RequestClaims::default();
         let claims = &mut request.claims;
-        for (at, ask) in asks.iter().enumerate() {
+        for (at, descriptor) in descriptors.iter().enumerate() {
             let earlier = claims.len();
-            self.claim(at, ask, claims);
+            self.claim(at, descriptor, claims);
             let mut next = earlier;
-            while let Some(&Claim { key, act, cost, .. }) = claims.get(next) {
-                let is_same = |other: &Claim| (other.key, other.act) == (key, act);
+            while let Some(&Claim {
+                key,
+                action: act,
+                cost,
+                ..
+            }) = claims.get(next)
+            {
+                let is_same = |other: &Claim| (other.key, other.action) == (key, act);
                 match claims[..earlier].iter().position(is_same) {
                     Some(first) => {
                         claims[first].cost = claims[first].cost.max(cost);
@@ -243,20 +249,20 @@ impl Rules {
     }
 
     /// Appends a claim for each counter that a descriptor matches. `at` is the descriptor's index in the request.
-    pub fn claim(&self, at: usize, ask: &Ask<'_>, claims: &mut Vec<Claim>) {
-        if let Some(quota) = ask.own {
-            let mut hasher = self.own;
+    pub fn claim(&self, at: usize, descriptor: &Descriptor<'_>, claims: &mut Vec<Claim>) {
+        if let Some(quota) = descriptor.limit_override {
+            let mut hasher = self.override_hasher;
             quota.hash(&mut hasher);
-            text(&mut hasher, ask.domain);
-            for (key, value) in ask.entries {
+            text(&mut hasher, descriptor.domain);
+            for (key, value) in descriptor.entries {
                 text(&mut hasher, key);
                 text(&mut hasher, value);
             }
-            let root = hasher.finish128().as_u128() as u64;
-            return claims.push(claim(at, ask, None, quota, (&hasher, root)));
+            let shard_key = hasher.finish128().as_u128() as u64;
+            return claims.push(claim(at, descriptor, None, quota, (&hasher, shard_key)));
         }
-        let holding = self.holding(ask.domain, ask.entries);
-        claims.extend(holding.into_iter().filter_map(|number| {
+        let matching = self.matching(descriptor.domain, descriptor.entries);
+        claims.extend(matching.into_iter().filter_map(|number| {
             let Compiled { rule, hasher, .. } = &self.rules[number];
             let (quota, is_shadow) = match rule.effect {
                 Effect::Limit(quota) => (quota, false),
@@ -265,10 +271,10 @@ impl Rules {
             };
             let mut hasher = *hasher;
             for key in &rule.by {
-                rule.count_by(key, value(ask.entries, key)?, &mut hasher);
+                rule.hash_value(key, value(descriptor.entries, key)?, &mut hasher);
             }
-            let root = self.root(rule, ask.entries);
-            let claim = claim(at, ask, Some(number), quota, (&hasher, root));
+            let shard_key = self.shard_key(rule, descriptor.entries);
+            let claim = claim(at, descriptor, Some(number), quota, (&hasher, shard_key));
             Some(Claim {
                 key: claim.key | u128::from(rule.sharing == Sharing::Gossip),
                 is_shadow,
@@ -280,23 +286,23 @@ impl Rules {
     }
 
     /// Hashes the rule's first `by` key and its value, so that a tenant's counters and those of its users share an owner.
-    fn root(&self, rule: &Rule, entries: &[(&str, &str)]) -> u64 {
-        let mut hasher = self.roots;
+    fn shard_key(&self, rule: &Rule, entries: &[(&str, &str)]) -> u64 {
+        let mut hasher = self.shard_hasher;
         if let Some(key) = rule.by.first() {
             text(&mut hasher, key);
-            rule.count_by(key, value(entries, key).unwrap_or_default(), &mut hasher);
+            rule.hash_value(key, value(entries, key).unwrap_or_default(), &mut hasher);
         }
         hasher.finish128().as_u128() as u64
     }
 
     /// The indexes of the matching rules that are not replaced, in order.
-    fn holding(&self, domain: &str, entries: &[(&str, &str)]) -> Vec<usize> {
+    fn matching(&self, domain: &str, entries: &[(&str, &str)]) -> Vec<usize> {
         let mut found = Vec::new();
-        self.of_all.find(entries, &mut found);
-        if let Some(index) = self.of_domains.get(domain) {
+        self.any_domain.find(entries, &mut found);
+        if let Some(index) = self.by_domain.get(domain) {
             index.find(entries, &mut found);
         }
-        found.retain(|at| self.rules[*at].rule.holds(entries));
+        found.retain(|at| self.rules[*at].rule.matches(entries));
         // A key may be there more than once, and lead to the same rule each time.
         found.sort_unstable();
         found.dedup();
@@ -340,21 +346,21 @@ fn indexes(rules: &[Rule]) -> (Index, Map<String, Index>) {
 
 fn claim(
     at: usize,
-    ask: &Ask<'_>,
+    descriptor: &Descriptor<'_>,
     rule: Option<usize>,
     quota: Quota,
-    (hasher, root): (&SipHasher13, u64),
+    (hasher, shard_key): (&SipHasher13, u64),
 ) -> Claim {
-    let is_long = quota.length() > LONG;
+    let is_long = quota.length() > LONG_WINDOW;
     Claim {
-        ask: at,
+        descriptor: at,
         rule,
         // The lowest bit marks a gossip counter, and the next one a long window.
         key: (hasher.finish128().as_u128() & !3) | (u128::from(is_long) << 1),
-        root,
+        shard_key,
         quota,
-        cost: ask.cost,
-        act: ask.act,
+        cost: descriptor.cost,
+        action: descriptor.action,
         is_shadow: false,
         sharing: Sharing::Owner,
         reserved: 0,
@@ -370,7 +376,7 @@ fn value<'a>(entries: &[(&str, &'a str)], key: &str) -> Option<&'a str> {
 
 impl Rule {
     /// Hashes a value, or its network if `by_network` applies.
-    fn count_by(&self, key: &str, value: &str, hasher: &mut SipHasher13) {
+    fn hash_value(&self, key: &str, value: &str, hasher: &mut SipHasher13) {
         let by_network = self.by_network.as_ref().filter(|it| it.key == key);
         match by_network.and_then(|it| it.of(value)) {
             Some(network) => {
@@ -381,13 +387,13 @@ impl Rule {
         }
     }
 
-    fn holds(&self, entries: &[(&str, &str)]) -> bool {
+    fn matches(&self, entries: &[(&str, &str)]) -> bool {
         let has = |key: &String| value(entries, key).is_some();
-        let is_so = |condition: &Condition| {
+        let is_met = |condition: &Condition| {
             let mut values = entries.iter().filter(|(key, _)| *key == condition.key);
-            values.any(|(_, value)| condition.test.is_so(value))
+            values.any(|(_, value)| condition.matcher.matches(value))
         };
-        self.by.iter().all(has) && self.when.iter().all(is_so)
+        self.by.iter().all(has) && self.when.iter().all(is_met)
     }
 }
 
@@ -406,12 +412,12 @@ impl Network {
     }
 }
 
-impl Test {
-    fn is_so(&self, value: &str) -> bool {
+impl Matcher {
+    fn matches(&self, value: &str) -> bool {
         match self {
-            Self::Is(text) => value == text,
-            Self::Begins(text) => value.starts_with(text.as_str()),
-            Self::Within(network) => subnet(value).is_some_and(|it| network.contains(&it)),
+            Self::Exact(text) => value == text,
+            Self::Prefix(text) => value.starts_with(text.as_str()),
+            Self::Network(network) => subnet(value).is_some_and(|it| network.contains(&it)),
         }
     }
 }

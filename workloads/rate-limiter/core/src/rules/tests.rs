@@ -15,10 +15,10 @@ const QUOTA: Effect = Effect::Limit(Quota {
     },
 });
 
-fn rule(name: &str, when: &[(&str, Test)], by: &[&str]) -> Rule {
+fn rule(name: &str, when: &[(&str, Matcher)], by: &[&str]) -> Rule {
     let when = when.iter().map(|(key, test)| Condition {
         key: (*key).into(),
-        test: test.clone(),
+        matcher: test.clone(),
     });
     Rule {
         name: name.into(),
@@ -35,26 +35,26 @@ fn rule(name: &str, when: &[(&str, Test)], by: &[&str]) -> Rule {
     }
 }
 
-fn is(text: &str) -> Test {
-    Test::Is(text.into())
+fn is(text: &str) -> Matcher {
+    Matcher::Exact(text.into())
 }
 
-fn begins(text: &str) -> Test {
-    Test::Begins(text.into())
+fn begins(text: &str) -> Matcher {
+    Matcher::Prefix(text.into())
 }
 
-fn within(text: &str) -> Test {
-    Test::Within(text.parse().unwrap())
+fn within(text: &str) -> Matcher {
+    Matcher::Network(text.parse().unwrap())
 }
 
 fn claims(rules: &Rules, domain: &str, entries: &[(&str, &str)]) -> Vec<Claim> {
     let mut claims = Vec::new();
-    let ask = Ask {
+    let ask = Descriptor {
         domain,
         entries,
         cost: 1,
-        act: Act::Take,
-        own: None,
+        action: Action::Consume,
+        limit_override: None,
     };
     rules.claim(0, &ask, &mut claims);
     claims
@@ -74,7 +74,7 @@ fn key(rules: &Rules, entries: &[(&str, &str)]) -> u128 {
 }
 
 #[test]
-fn rules_hold_where_they_say() {
+fn rules_match_by_domain_and_conditions() {
     let of_shop = Rule {
         domain: Some("shop".into()),
         ..rule("shop", &[], &[])
@@ -148,42 +148,45 @@ fn each_combination_of_values_has_a_counter() {
 }
 
 #[test]
-fn a_request_with_a_limit_of_its_own_obeys_no_rule() {
+fn limit_override_bypasses_the_rules() {
     let rules = Rules::new(vec![rule("all", &[], &[])], (1, 2));
     let own = Quota::new(Algorithm::FixedWindow, 7, Unit::Hour);
     let claim = |value| {
         let mut claims = Vec::new();
-        let ask = Ask {
+        let ask = Descriptor {
             domain: "d",
             entries: &[("a", value)],
             cost: 2,
-            act: Act::Take,
-            own: Some(own),
+            action: Action::Consume,
+            limit_override: Some(own),
         };
         rules.claim(3, &ask, &mut claims);
         claims.remove(0)
     };
     let one = claim("x");
-    assert_eq!((one.ask, one.rule, one.quota, one.cost), (3, None, own, 2));
+    assert_eq!(
+        (one.descriptor, one.rule, one.quota, one.cost),
+        (3, None, own, 2)
+    );
     assert_ne!(one.key, claim("y").key);
 }
 
-fn some_test() -> impl Strategy<Value = Test> {
+fn some_matcher() -> impl Strategy<Value = Matcher> {
     prop_oneof![
-        "[ab/]{0,2}".prop_map(Test::Is),
-        "[ab/]{0,2}".prop_map(Test::Begins),
+        "[ab/]{0,2}".prop_map(Matcher::Exact),
+        "[ab/]{0,2}".prop_map(Matcher::Prefix),
         (0_u8..4, 0_u8..33)
             .prop_map(|(last, length)| within(&format!("10.0.{last}.{last}/{length}"))),
     ]
 }
 
 fn some_rule() -> impl Strategy<Value = Rule> {
-    let when = prop::collection::vec(("[kl]", some_test()), 0..3);
+    let when = prop::collection::vec(("[kl]", some_matcher()), 0..3);
     let by = prop::collection::vec("[klm]", 0..3);
     let domain = prop::option::of("[de]");
     (when, by, domain).prop_map(|(when, by, domain)| {
         let when = when.into_iter();
-        let when = when.map(|(key, test)| Condition { key, test });
+        let when = when.map(|(key, test)| Condition { key, matcher: test });
         Rule {
             when: when.collect(),
             by,
@@ -195,7 +198,7 @@ fn some_rule() -> impl Strategy<Value = Rule> {
 
 proptest! {
     #[test]
-    fn the_index_finds_what_a_look_at_each_rule_does(
+    fn index_agrees_with_a_linear_scan(
         rules in prop::collection::vec(some_rule(), 0..20),
         entries in prop::collection::vec(("[klmn]", "[ab/]{0,3}|10\\.0\\.[0-3]\\.[0-3](/2[0-9])?"), 0..5),
     ) {
@@ -204,7 +207,7 @@ proptest! {
         let rules = Rules::new(all.clone(), (1, 2));
         let entries: Vec<_> = entries.iter().map(|(key, value)| (&**key, &**value)).collect();
         let is_meant = |rule: &&Rule| {
-            rule.domain.as_deref().is_none_or(|domain| domain == "d") && rule.holds(&entries)
+            rule.domain.as_deref().is_none_or(|domain| domain == "d") && rule.matches(&entries)
         };
         let expected: Vec<_> = all.iter().filter(is_meant).map(|rule| &*rule.name).collect();
         prop_assert_eq!(names(&rules, "d", &entries), expected.join(" "));
@@ -225,7 +228,7 @@ fn addresses_of_one_network_have_one_counter_and_one_owner() {
     let rules = Rules::new(vec![rule], (1, 2));
     let of = |address, proxy| {
         let claim = claims(&rules, "", &[("address", address), ("proxy", proxy)]).remove(0);
-        (claim.key, claim.root)
+        (claim.key, claim.shard_key)
     };
     for (one, other, is_same) in [
         ("192.0.2.1", "192.0.2.255", true),
@@ -308,22 +311,22 @@ fn a_counter_that_several_descriptors_match_is_claimed_once() {
         rule("group", &[], &["group"]),
         rule("special", &[], &["group", "special"]),
     ];
-    let ask = |entries, cost, act| Ask {
+    let ask = |entries, cost, act| Descriptor {
         domain: "d",
         entries,
         cost,
-        act,
-        own: None,
+        action: act,
+        limit_override: None,
     };
     let request = Rules::new(rules, (1, 2)).claims(&[
-        ask(&[("group", "a")], 1, Act::Take),
-        ask(&[("group", "a"), ("special", "x")], 3, Act::Take),
-        ask(&[("group", "b")], 1, Act::Take),
-        ask(&[("group", "a")], 2, Act::GiveBack),
+        ask(&[("group", "a")], 1, Action::Consume),
+        ask(&[("group", "a"), ("special", "x")], 3, Action::Consume),
+        ask(&[("group", "b")], 1, Action::Consume),
+        ask(&[("group", "a")], 2, Action::Refund),
     ]);
     let claims = request.claims.iter();
     let claims: Vec<_> = claims
-        .map(|it| (it.ask, it.rule.unwrap(), it.cost))
+        .map(|it| (it.descriptor, it.rule.unwrap(), it.cost))
         .collect();
     assert_eq!(claims, [(0, 0, 3), (1, 1, 3), (2, 0, 1), (3, 0, 2)]);
     assert_eq!(request.duplicates, [(1, 0)]);
@@ -344,7 +347,8 @@ fn an_edited_limit_keeps_the_usage() {
                 ..rule("r", &[], &[])
             };
             let claims = claims(&Rules::new(vec![rule], (1, 2)), "d", &[]);
-            let decisions = (0..30).map(|_| counters.decide(&claims, crate::Purpose::Decide, NOW));
+            let decisions =
+                (0..30).map(|_| counters.decide(&claims, crate::DecisionMode::Decide, NOW));
             let allowed = decisions.filter(|it| it.is_allowed).count();
             assert_eq!(allowed, expected, "{algorithm:?} at {limit}");
         }

@@ -4,7 +4,7 @@
 //! A lower one applies once the usage fits the new burst: otherwise lowering 1,000,000 an hour to 10 could block a client for
 //! years.
 
-use super::{Count, Room};
+use super::{CounterState, LogBudget};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 
@@ -13,18 +13,18 @@ use crate::{Micros, Quota};
 #[repr(C, packed(8))]
 pub(crate) struct Bucket {
     /// The theoretical arrival time (TAT), in microseconds times `rate`. The scaling avoids all rounding.
-    ends: u128,
+    tat: u128,
     /// The limit at which it drains. After an edit this may be higher than the quota's.
-    pace: u32,
+    rate: u32,
 }
 
 /// Scaled time units per microsecond.
-fn pace(quota: &Quota) -> u32 {
+fn rate(quota: &Quota) -> u32 {
     quota.limit.max(1)
 }
 
 /// The emission interval of one hit, in scaled time units.
-fn each(quota: &Quota) -> u128 {
+fn emission_interval(quota: &Quota) -> u128 {
     quota.length().into()
 }
 
@@ -35,91 +35,91 @@ fn rounded(micros: u128) -> Micros {
 impl Bucket {
     /// Encodes the state relative to `now`, for a member with another clock.
     pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
-        out.extend(self.ahead(now).to_be_bytes());
-        out.extend(self.pace.to_be_bytes());
+        out.extend(self.usage(now).to_be_bytes());
+        out.extend(self.rate.to_be_bytes());
     }
 
     pub fn read(reader: &mut Reader<'_>, now: Micros) -> Result<Self, Malformed> {
-        let (ahead, pace) = (u128::from_be_bytes(reader.bytes()?), reader.number()?);
-        Ok(Self::new(ahead, pace, now))
+        let (ahead, rate) = (u128::from_be_bytes(reader.bytes()?), reader.u32()?);
+        Ok(Self::new(ahead, rate, now))
     }
 
     pub fn add(&mut self, other: Self, now: Micros) {
-        let own = self.ahead(now);
-        let pace = match own {
-            0 => other.pace,
-            _ => other.pace.max(self.pace),
+        let own = self.usage(now);
+        let rate = match own {
+            0 => other.rate,
+            _ => other.rate.max(self.rate),
         };
-        *self = Self::new(own.saturating_add(other.ahead(now)), pace, now);
+        *self = Self::new(own.saturating_add(other.usage(now)), rate, now);
     }
 
     /// Merges two copies of one counter: the higher usage wins.
-    pub fn join(&mut self, other: Self, now: Micros) {
-        if other.ahead(now) > self.ahead(now) {
+    pub fn merge(&mut self, other: Self, now: Micros) {
+        if other.usage(now) > self.usage(now) {
             *self = other;
         }
     }
 
-    fn new(ahead: u128, pace: u32, now: Micros) -> Self {
-        let ends = ahead.saturating_add(u128::from(now) * u128::from(pace));
-        Self { ends, pace }
+    fn new(ahead: u128, rate: u32, now: Micros) -> Self {
+        let tat = ahead.saturating_add(u128::from(now) * u128::from(rate));
+        Self { tat, rate }
     }
 
     /// The usage, in requests times the window's length. It does not depend on the limit.
-    fn ahead(&self, now: Micros) -> u128 {
-        self.ends
-            .saturating_sub(u128::from(now) * u128::from(self.pace))
+    fn usage(&self, now: Micros) -> u128 {
+        self.tat
+            .saturating_sub(u128::from(now) * u128::from(self.rate))
     }
 
     /// How long this much usage takes to drain.
     fn drain_time(&self, usage: u128) -> Micros {
-        rounded(usage.div_ceil(self.pace.max(1).into()))
+        rounded(usage.div_ceil(self.rate.max(1).into()))
     }
 
     /// The leaky bucket's delay: how long the current usage takes to drain.
     pub fn delay(&self, quota: &Quota, now: Micros) -> Micros {
-        rounded(self.ahead(now).div_ceil(pace(quota).into()))
+        rounded(self.usage(now).div_ceil(rate(quota).into()))
     }
 }
 
-impl Count for Bucket {
-    fn advance(&mut self, quota: &Quota, now: Micros, _: &mut Room) {
-        if self.pace != 0 && self.pace < pace(quota) {
-            *self = Self::new(self.ahead(now), pace(quota), now);
+impl CounterState for Bucket {
+    fn advance(&mut self, quota: &Quota, now: Micros, _: &mut LogBudget) {
+        if self.rate != 0 && self.rate < rate(quota) {
+            *self = Self::new(self.usage(now), rate(quota), now);
         }
     }
 
-    fn free(&self, quota: &Quota, now: Micros) -> u32 {
-        let most = u128::from(quota.most()) * each(quota);
+    fn remaining(&self, quota: &Quota, now: Micros) -> u32 {
+        let most = u128::from(quota.capacity()) * emission_interval(quota);
         // At most `most`, which is a `u32`.
-        (most.saturating_sub(self.ahead(now)) / each(quota)) as u32
+        (most.saturating_sub(self.usage(now)) / emission_interval(quota)) as u32
     }
 
-    fn wait(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros> {
-        let room = quota.most().checked_sub(cost)?;
+    fn retry_after(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros> {
+        let room = quota.capacity().checked_sub(cost)?;
         let over = self
-            .ahead(now)
-            .saturating_sub(u128::from(room) * each(quota));
+            .usage(now)
+            .saturating_sub(u128::from(room) * emission_interval(quota));
         Some(self.drain_time(over))
     }
 
-    fn take(&mut self, quota: &Quota, now: Micros, cost: u32, _: &mut Room) {
-        let ahead = self.ahead(now);
-        let pace = match ahead > u128::from(quota.most()) * each(quota) {
-            true => self.pace.max(pace(quota)),
-            false => pace(quota),
+    fn consume(&mut self, quota: &Quota, now: Micros, cost: u32, _: &mut LogBudget) {
+        let ahead = self.usage(now);
+        let pace = match ahead > u128::from(quota.capacity()) * emission_interval(quota) {
+            true => self.rate.max(rate(quota)),
+            false => rate(quota),
         };
-        let ahead = ahead.saturating_add(u128::from(cost) * each(quota));
+        let ahead = ahead.saturating_add(u128::from(cost) * emission_interval(quota));
         *self = Self::new(ahead, pace, now);
     }
 
-    fn give_back(&mut self, quota: &Quota, cost: u32, _: &mut Room) {
-        let less = u128::from(cost) * each(quota);
-        self.ends = self.ends.saturating_sub(less);
+    fn refund(&mut self, quota: &Quota, cost: u32, _: &mut LogBudget) {
+        let less = u128::from(cost) * emission_interval(quota);
+        self.tat = self.tat.saturating_sub(less);
     }
 
-    fn fresh_at(&self, _: &Quota) -> Micros {
-        self.drain_time(self.ends)
+    fn reset_at(&self, _: &Quota) -> Micros {
+        self.drain_time(self.tat)
     }
 }
 
@@ -127,7 +127,7 @@ impl Count for Bucket {
 mod tests {
     use proptest::prelude::*;
 
-    use super::super::agreement::{NOW, Reference, check, quotas, steps};
+    use super::super::reference::{NOW, Reference, check, quotas, steps};
     use super::*;
     use crate::Algorithm;
 
@@ -158,7 +158,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_admits_as_tokens_do(
+        fn gcra_agrees_with_a_token_bucket(
             quota in quotas(Algorithm::TokenBucket), steps in steps(),
         ) {
             check::<Tokens>(quota, &steps);
@@ -166,13 +166,13 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_wait_as_told_go_on_evenly() {
+    fn leaky_bucket_delays_space_requests_evenly() {
         let quota = Quota::new(Algorithm::LeakyBucket, 4, crate::Unit::Second);
-        let (mut bucket, mut room) = (Bucket::default(), Room::new(0));
+        let (mut bucket, mut room) = (Bucket::default(), LogBudget::new(0));
         let mut told = Vec::new();
         for after in [0, 0, 0, 100_000, 2_000_000] {
             told.push(after + bucket.delay(&quota, NOW + after));
-            bucket.take(&quota, NOW + after, 1, &mut room);
+            bucket.consume(&quota, NOW + after, 1, &mut room);
         }
         assert_eq!(told, [0, 250_000, 500_000, 750_000, 2_000_000]);
     }
@@ -182,16 +182,16 @@ mod tests {
         const HOUR: Micros = 3_600_000_000;
         let [old, new] = [1_000_000, 10]
             .map(|limit| Quota::new(Algorithm::TokenBucket, limit, crate::Unit::Hour));
-        let (mut bucket, mut room) = (Bucket::default(), Room::new(0));
-        bucket.take(&old, NOW, 499_999, &mut room);
+        let (mut bucket, mut room) = (Bucket::default(), LogBudget::new(0));
+        bucket.consume(&old, NOW, 499_999, &mut room);
         bucket.advance(&new, NOW, &mut room);
         // As when gossip or an expired lease adds to it.
-        bucket.take(&new, NOW, 1, &mut room);
-        assert_eq!(bucket.free(&new, NOW), 0);
-        assert_eq!(bucket.wait(&new, NOW, 10), Some(HOUR / 2));
+        bucket.consume(&new, NOW, 1, &mut room);
+        assert_eq!(bucket.remaining(&new, NOW), 0);
+        assert_eq!(bucket.retry_after(&new, NOW, 10), Some(HOUR / 2));
         let later = NOW + HOUR / 2;
-        bucket.take(&new, later, 10, &mut room);
-        assert_eq!(bucket.wait(&new, later, 1), Some(HOUR / 10));
+        bucket.consume(&new, later, 10, &mut room);
+        assert_eq!(bucket.retry_after(&new, later, 1), Some(HOUR / 10));
     }
 
     #[test]
@@ -199,34 +199,34 @@ mod tests {
         let used = |limit, cost| {
             let quota = Quota::new(Algorithm::TokenBucket, limit, crate::Unit::Day);
             let mut bucket = Bucket::default();
-            bucket.take(&quota, NOW, cost, &mut Room::new(0));
+            bucket.consume(&quota, NOW, cost, &mut LogBudget::new(0));
             bucket
         };
         let quota = Quota::new(Algorithm::TokenBucket, 20, crate::Unit::Day);
         for (own, other) in [(used(20, 3), used(10, 7)), (used(10, 7), used(20, 3))] {
             let (mut joined, mut added) = (own, own);
-            joined.join(other, NOW);
+            joined.merge(other, NOW);
             added.add(other, NOW);
             assert_eq!(
-                (joined.free(&quota, NOW), added.free(&quota, NOW)),
+                (joined.remaining(&quota, NOW), added.remaining(&quota, NOW)),
                 (13, 10)
             );
         }
     }
 
     #[test]
-    fn a_limit_of_none_lets_nothing_through() {
+    fn zero_limit_allows_nothing() {
         let quota = Quota::new(Algorithm::TokenBucket, 0, crate::Unit::Second);
-        assert_eq!(Bucket::default().free(&quota, 1), 0);
-        assert_eq!(Bucket::default().wait(&quota, 1, 1), None);
+        assert_eq!(Bucket::default().remaining(&quota, 1), 0);
+        assert_eq!(Bucket::default().retry_after(&quota, 1, 1), None);
     }
 
     #[test]
-    fn what_is_given_back_can_be_taken_again() {
+    fn refund_restores_tokens() {
         let quota = Quota::new(Algorithm::TokenBucket, 10, crate::Unit::Minute);
-        let (mut bucket, mut room) = (Bucket::default(), Room::new(0));
-        bucket.take(&quota, NOW, 10, &mut room);
-        bucket.give_back(&quota, 4, &mut room);
-        assert_eq!(bucket.free(&quota, NOW), 4);
+        let (mut bucket, mut room) = (Bucket::default(), LogBudget::new(0));
+        bucket.consume(&quota, NOW, 10, &mut room);
+        bucket.refund(&quota, 4, &mut room);
+        assert_eq!(bucket.remaining(&quota, NOW), 4);
     }
 }

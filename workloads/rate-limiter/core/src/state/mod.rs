@@ -1,50 +1,50 @@
 //! Counter state for each algorithm. Every algorithm has its own file, with a naive reference implementation in its tests.
 
-#[cfg(test)]
-mod agreement;
 mod bucket;
-mod fixed;
-mod log;
-mod sliding;
+mod fixed_window;
+#[cfg(test)]
+mod reference;
+mod sliding_log;
+mod sliding_window;
 
 use bucket::Bucket;
-use fixed::Fixed;
-use log::Log;
-use sliding::Sliding;
+use fixed_window::FixedWindow;
+use sliding_log::SlidingLog;
+use sliding_window::SlidingWindow;
 
-pub(crate) use log::Room;
+pub(crate) use sliding_log::LogBudget;
 
 use crate::codec::{Malformed, Reader};
 use crate::{Algorithm, Micros, Quota};
 
 /// Window boundaries closer than this are the same window. It exceeds any message delay, and replicated windows are far longer.
-const ON_THE_WAY: Micros = 60_000_000;
+const MAX_TRANSIT_TIME: Micros = 60_000_000;
 
 /// The operations of every algorithm. The quota's limit and burst may change between calls; its algorithm and window do not.
 /// Time never goes back.
-pub(crate) trait Count {
+pub(crate) trait CounterState {
     /// Advances to `now`. Call it before the other methods.
-    fn advance(&mut self, quota: &Quota, now: Micros, room: &mut Room);
+    fn advance(&mut self, quota: &Quota, now: Micros, budget: &mut LogBudget);
     /// The hits available now.
-    fn free(&self, quota: &Quota, now: Micros) -> u32;
+    fn remaining(&self, quota: &Quota, now: Micros) -> u32;
     /// Time until `cost` hits are available. `None` if `cost` exceeds the capacity.
-    fn wait(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros>;
+    fn retry_after(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros>;
     /// Consumes `cost` hits. They may exceed the remainder, for usage at other members or an overdraft.
-    fn take(&mut self, quota: &Quota, now: Micros, cost: u32, room: &mut Room);
+    fn consume(&mut self, quota: &Quota, now: Micros, cost: u32, budget: &mut LogBudget);
     /// Returns `cost` hits.
-    fn give_back(&mut self, quota: &Quota, cost: u32, room: &mut Room);
+    fn refund(&mut self, quota: &Quota, cost: u32, budget: &mut LogBudget);
     /// When the full quota is available again.
-    fn fresh_at(&self, quota: &Quota) -> Micros;
+    fn reset_at(&self, quota: &Quota) -> Micros;
 }
 
 /// The state of one counter.
 #[derive(Clone, Debug)]
 pub(crate) enum State {
     Bucket(Bucket),
-    Fixed(Fixed),
-    Sliding(Sliding),
+    Fixed(FixedWindow),
+    Sliding(SlidingWindow),
     /// Boxed, so that it does not enlarge every entry.
-    Log(Box<Log>),
+    Log(Box<SlidingLog>),
 }
 
 impl State {
@@ -52,13 +52,13 @@ impl State {
     pub fn new(algorithm: Algorithm) -> Self {
         match algorithm {
             Algorithm::TokenBucket | Algorithm::LeakyBucket => Self::Bucket(Bucket::default()),
-            Algorithm::FixedWindow => Self::Fixed(Fixed::default()),
-            Algorithm::SlidingWindow => Self::Sliding(Sliding::default()),
+            Algorithm::FixedWindow => Self::Fixed(FixedWindow::default()),
+            Algorithm::SlidingWindow => Self::Sliding(SlidingWindow::default()),
             Algorithm::SlidingLog => Self::Log(Box::default()),
         }
     }
 
-    pub fn count(&self) -> &dyn Count {
+    pub fn as_dyn(&self) -> &dyn CounterState {
         match self {
             Self::Bucket(count) => count,
             Self::Fixed(count) => count,
@@ -67,7 +67,7 @@ impl State {
         }
     }
 
-    pub fn count_mut(&mut self) -> &mut dyn Count {
+    pub fn as_dyn_mut(&mut self) -> &mut dyn CounterState {
         match self {
             Self::Bucket(count) => count,
             Self::Fixed(count) => count,
@@ -87,40 +87,40 @@ impl State {
     }
 
     /// Resets the state and returns its log entries to the budget.
-    pub fn release(&mut self, room: &mut Room) {
+    pub fn release(&mut self, budget: &mut LogBudget) {
         match self {
             Self::Bucket(bucket) => *bucket = Bucket::default(),
-            Self::Fixed(fixed) => *fixed = Fixed::default(),
-            Self::Sliding(sliding) => *sliding = Sliding::default(),
-            Self::Log(log) => log.release(room),
+            Self::Fixed(fixed) => *fixed = FixedWindow::default(),
+            Self::Sliding(sliding) => *sliding = SlidingWindow::default(),
+            Self::Log(log) => log.release(budget),
         }
     }
 
     /// Adds usage that another member counted separately.
-    pub fn add(&mut self, other: Self, now: Micros, room: &mut Room) {
+    pub fn add(&mut self, other: Self, now: Micros, budget: &mut LogBudget) {
         match (self, other) {
             (Self::Bucket(own), Self::Bucket(other)) => own.add(other, now),
             (Self::Fixed(own), Self::Fixed(other)) => own.add(other, now),
             (Self::Sliding(own), Self::Sliding(other)) => own.add(other),
-            (Self::Log(own), Self::Log(other)) => own.add(*other, room),
+            (Self::Log(own), Self::Log(other)) => own.add(*other, budget),
             // A key determines its algorithm, so this is not expected.
-            (_, mut other) => other.release(room),
+            (_, mut other) => other.release(budget),
         }
     }
 
     /// Merges another copy of the same usage, which expires at `fresh_at`. Idempotent.
-    pub fn join(&mut self, other: Self, fresh_at: Micros, now: Micros, room: &mut Room) {
+    pub fn merge(&mut self, other: Self, fresh_at: Micros, now: Micros, budget: &mut LogBudget) {
         match (self, other) {
-            (Self::Bucket(own), Self::Bucket(other)) => own.join(other, now),
-            (Self::Fixed(own), Self::Fixed(other)) => own.join(other),
-            (Self::Sliding(own), Self::Sliding(other)) => own.join(other),
+            (Self::Bucket(own), Self::Bucket(other)) => own.merge(other, now),
+            (Self::Fixed(own), Self::Fixed(other)) => own.merge(other),
+            (Self::Sliding(own), Self::Sliding(other)) => own.merge(other),
             (Self::Log(own), Self::Log(other)) => {
                 if let Some(last) = other.last() {
-                    own.join(*other, fresh_at.saturating_sub(last), now, room);
+                    own.merge(*other, fresh_at.saturating_sub(last), now, budget);
                 }
             }
             // A key determines its algorithm, so this is not expected.
-            (_, mut other) => other.release(room),
+            (_, mut other) => other.release(budget),
         }
     }
 
@@ -147,12 +147,16 @@ impl State {
     }
 
     /// Decodes what `put` wrote.
-    pub fn read(reader: &mut Reader<'_>, now: Micros, room: &mut Room) -> Result<Self, Malformed> {
-        Ok(match reader.byte()? {
+    pub fn read(
+        reader: &mut Reader<'_>,
+        now: Micros,
+        budget: &mut LogBudget,
+    ) -> Result<Self, Malformed> {
+        Ok(match reader.u8()? {
             0 => Self::Bucket(Bucket::read(reader, now)?),
-            1 => Self::Fixed(Fixed::read(reader, now)?),
-            2 => Self::Sliding(Sliding::read(reader, now)?),
-            3 => Self::Log(Box::new(Log::read(reader, now, room)?)),
+            1 => Self::Fixed(FixedWindow::read(reader, now)?),
+            2 => Self::Sliding(SlidingWindow::read(reader, now)?),
+            3 => Self::Log(Box::new(SlidingLog::read(reader, now, budget)?)),
             _ => return Err(Malformed),
         })
     }

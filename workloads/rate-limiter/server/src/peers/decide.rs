@@ -7,38 +7,40 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_rate_limiter_core::ring::{Notice, Ring};
-use quorate_rate_limiter_core::{Accord, Claim, Decision, Finding, Purpose, Sharing, decide_alone};
+use quorate_rate_limiter_core::ring::{Notification, Ring};
+use quorate_rate_limiter_core::{
+    Claim, ClaimResult, Decision, DecisionMode, Sharing, TwoPhaseReservation, decide_local_fallback,
+};
 use tokio::time::timeout;
 
-use super::line::{Found, Line};
+use super::connection::{ForwardResult, PeerConnection};
 use super::{Peers, lock};
 
 /// How long a request waits for a graceful handover. Takeover after a crash is slower, and requests fall back instead.
-const CHANGE: Duration = Duration::from_millis(100);
+const HANDOVER_WAIT: Duration = Duration::from_millis(100);
 /// The retry interval during that wait.
-const AGAIN: Duration = Duration::from_millis(5);
+const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The claims of a request that have the same decider, by index.
-struct Part {
-    by: By,
-    places: Vec<usize>,
+struct ClaimGroup {
+    decider: Decider,
+    indexes: Vec<usize>,
 }
 
 /// Where a group of claims is decided.
-enum By {
+enum Decider {
     /// This member, as the owner.
-    Owner,
+    Local,
     /// Another member, the owner under this ring version. With `has_lease`, a local lease is tried first.
-    Other {
-        line: Line,
+    Remote {
+        connection: PeerConnection,
         version: u64,
-        has_ahead: bool,
+        has_lease: bool,
     },
     /// This member, from gossip.
-    Hearsay,
+    Gossip,
     /// No owner is known yet.
-    Nobody,
+    Unassigned,
 }
 
 impl Peers {
@@ -47,217 +49,240 @@ impl Peers {
     pub(super) fn decide_as_owner(
         &self,
         claims: &[Claim],
-        purpose: Purpose,
+        mode: DecisionMode,
         version: Option<u64>,
-    ) -> Result<Vec<Finding>, Ring> {
+    ) -> Result<Vec<ClaimResult>, Ring> {
         let decision = self
             .owns(claims, version)
-            .then(|| self.decide_here(claims, purpose));
+            .then(|| self.decide_here(claims, mode));
         let decision = decision.filter(|_| self.owns(claims, version));
         decision
-            .map(|decision| decision.findings)
+            .map(|decision| decision.results)
             .ok_or_else(|| self.ring())
     }
 
     /// Decides on the local counters, applying `onPartition` to those in doubt.
-    fn decide_here(&self, claims: &[Claim], purpose: Purpose) -> Decision {
-        let members = self.most_members.load(Ordering::Relaxed);
-        lock(&self.deeds).decide(claims, members, self.now(), |claims| {
-            self.ledger.decide(claims, purpose)
+    fn decide_here(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
+        let members = self.peak_members.load(Ordering::Relaxed);
+        lock(&self.losses).decide(claims, members, self.now(), |claims| {
+            self.store.decide(claims, mode)
         })
     }
 
     /// This member's current ring.
     pub(super) fn ring(&self) -> Ring {
-        let seat = lock(&self.seat);
-        seat.ring()
+        let ownership = lock(&self.ownership);
+        ownership
+            .ring()
             .map_or_else(Ring::default, |ring| Ring::clone(ring))
     }
 
     pub(super) fn owns(&self, claims: &[Claim], version: Option<u64>) -> bool {
-        let (seat, now) = (lock(&self.seat), self.now());
-        version.is_none_or(|version| seat.goes_by(version))
-            && claims.iter().all(|claim| seat.decides(claim.root, now))
+        let (ownership, now) = (lock(&self.ownership), self.now());
+        version.is_none_or(|version| ownership.is_at_version(version))
+            && claims
+                .iter()
+                .all(|claim| ownership.may_decide(claim.shard_key, now))
     }
 
     /// The owner of a shard key.
     pub fn owner(&self, root: u64) -> Option<String> {
-        let seat = lock(&self.seat);
-        seat.ring()?.owner(root).map(str::to_owned)
+        let ownership = lock(&self.ownership);
+        ownership.ring()?.owner(root).map(str::to_owned)
     }
 
     /// Decides all claims of a request.
-    pub async fn decide(&self, claims: &[Claim], purpose: Purpose) -> Decision {
-        let mut parts = self.parts(claims, |_| true);
-        let purpose = match purpose {
-            Purpose::Decide if parts.len() > 1 => Purpose::Reserve(fastrand::u64(..)),
-            purpose => purpose,
+    pub async fn decide(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
+        let mut groups = self.group_claims(claims, |_| true);
+        let mode = match mode {
+            DecisionMode::Decide if groups.len() > 1 => DecisionMode::Reserve(fastrand::u64(..)),
+            mode => mode,
         };
-        let (mut accord, mut begun) = (Accord::new(claims.len(), purpose), self.now());
+        let (mut reservation, mut begun) =
+            (TwoPhaseReservation::new(claims.len(), mode), self.now());
         loop {
-            let (purpose, changed) = (accord.purpose(), self.has_changed.notified());
-            self.ask(&parts, &mut accord, claims, begun).await;
-            if let Some(decision) = accord.decision(claims) {
-                if let Some(request) = accord.released(&decision) {
+            let (mode, changed) = (reservation.mode(), self.has_changed.notified());
+            self.run_round(&groups, &mut reservation, claims, begun)
+                .await;
+            if let Some(decision) = reservation.decision(claims) {
+                if let Some(request) = reservation.to_release(&decision) {
                     self.release(request, claims);
                 }
                 return decision;
             }
-            if accord.purpose() == purpose {
-                let _ = timeout(AGAIN, changed).await;
+            if reservation.mode() == mode {
+                let _ = timeout(RETRY_INTERVAL, changed).await;
             } else {
                 begun = self.now();
             }
-            parts = self.parts(claims, |place| accord.is_open(place));
+            groups = self.group_claims(claims, |index| reservation.is_pending(index));
         }
     }
 
     /// Releases a refused request's reservations, here and at every other owner.
     fn release(&self, request: u64, claims: &[Claim]) {
-        self.ledger.release(request);
-        for part in self.parts(claims, |_| true) {
-            if let By::Other { line, .. } = part.by {
-                line.tell(&Notice::Release(request));
+        self.store.release(request);
+        for group in self.group_claims(claims, |_| true) {
+            if let Decider::Remote { connection, .. } = group.decider {
+                connection.notify(&Notification::Release(request));
             }
         }
     }
 
     /// Groups the pending claims by decider, keeping their order within each group.
-    fn parts(&self, claims: &[Claim], is_open: impl Fn(usize) -> bool) -> Vec<Part> {
-        let seat = lock(&self.seat);
-        let mut places = BTreeMap::<(Sharing, Option<&str>), Vec<usize>>::new();
-        for (place, claim) in claims.iter().enumerate().filter(|(at, _)| is_open(*at)) {
-            let owner = seat.ring().and_then(|ring| ring.owner(claim.root));
-            let is_another = owner.is_some_and(|owner| owner != seat.id().name);
+    fn group_claims(&self, claims: &[Claim], is_open: impl Fn(usize) -> bool) -> Vec<ClaimGroup> {
+        let ownership = lock(&self.ownership);
+        let mut indexes = BTreeMap::<(Sharing, Option<&str>), Vec<usize>>::new();
+        for (index, claim) in claims.iter().enumerate().filter(|(at, _)| is_open(*at)) {
+            let owner = ownership
+                .ring()
+                .and_then(|ring| ring.owner(claim.shard_key));
+            let is_another = owner.is_some_and(|owner| owner != ownership.id().name);
             let by = match claim.sharing {
                 Sharing::Gossip => (Sharing::Gossip, None),
-                Sharing::Lease if is_another && self.has_ahead(claim) => (Sharing::Lease, owner),
+                Sharing::Lease if is_another && self.has_lease(claim) => (Sharing::Lease, owner),
                 Sharing::Lease | Sharing::Owner => (Sharing::Owner, owner),
             };
-            places.entry(by).or_default().push(place);
+            indexes.entry(by).or_default().push(index);
         }
-        let lines = lock(&self.lines);
-        let version = seat.ring().map_or(0, |ring| ring.version);
+        let connections = lock(&self.connections);
+        let version = ownership.ring().map_or(0, |ring| ring.version);
         let by = |(sharing, owner): (Sharing, Option<&str>)| match owner {
             // Without a ring no peer would count as partitioned, and this member would allow the whole limit.
-            _ if sharing == Sharing::Gossip && seat.ring().is_some() => By::Hearsay,
-            Some(name) if name == seat.id().name => By::Owner,
-            Some(name) => lines.get(name).map_or(By::Nobody, |line| By::Other {
-                line: line.clone(),
-                version,
-                has_ahead: sharing == Sharing::Lease,
-            }),
-            None => By::Nobody,
+            _ if sharing == Sharing::Gossip && ownership.ring().is_some() => Decider::Gossip,
+            Some(name) if name == ownership.id().name => Decider::Local,
+            Some(name) => connections
+                .get(name)
+                .map_or(Decider::Unassigned, |connection| Decider::Remote {
+                    connection: connection.clone(),
+                    version,
+                    has_lease: sharing == Sharing::Lease,
+                }),
+            None => Decider::Unassigned,
         };
-        let parts = places.into_iter().map(|(whose, places)| Part {
-            by: by(whose),
-            places,
+        let groups = indexes.into_iter().map(|(whose, indexes)| ClaimGroup {
+            decider: by(whose),
+            indexes,
         });
-        parts.collect()
+        groups.collect()
     }
 
     /// Sends each group to its decider once. Claims on counters that are being handed over stay pending.
-    async fn ask(&self, parts: &[Part], accord: &mut Accord, claims: &[Claim], begun: Duration) {
-        let purpose = accord.purpose();
-        let asked = parts.iter().map(|part| async {
-            let claims = part.places.iter().map(|place| claims[*place].clone());
+    async fn run_round(
+        &self,
+        groups: &[ClaimGroup],
+        reservation: &mut TwoPhaseReservation,
+        claims: &[Claim],
+        begun: Duration,
+    ) {
+        let mode = reservation.mode();
+        let asked = groups.iter().map(|group| async {
+            let claims = group.indexes.iter().map(|index| claims[*index].clone());
             let claims: Vec<_> = claims.collect();
-            let found = self.ask_one(&part.by, &claims, purpose).await;
+            let found = self.decide_group(&group.decider, &claims, mode).await;
             match found {
                 Ok(found) if found.len() == claims.len() => Some(found),
                 Err(Some(ring)) if self.is_changing(&ring, begun) => None,
-                _ => Some(self.decide_alone(&claims, purpose)),
+                _ => Some(self.fall_back(&claims, mode)),
             }
         });
-        for (part, found) in parts.iter().zip(join_all(asked).await) {
-            accord.found(&part.places, found.into_iter().flatten());
+        for (group, found) in groups.iter().zip(join_all(asked).await) {
+            reservation.record(&group.indexes, found.into_iter().flatten());
         }
     }
 
-    async fn ask_one(&self, by: &By, claims: &[Claim], purpose: Purpose) -> Found {
+    async fn decide_group(
+        &self,
+        by: &Decider,
+        claims: &[Claim],
+        mode: DecisionMode,
+    ) -> ForwardResult {
         match by {
-            By::Owner => {
-                let found = self.decide_as_owner(claims, purpose, None);
+            Decider::Local => {
+                let found = self.decide_as_owner(claims, mode, None);
                 found.map_err(Some)
             }
-            By::Other {
-                line,
+            Decider::Remote {
+                connection,
                 version,
-                has_ahead,
+                has_lease,
             } => {
-                let ahead = has_ahead.then(|| self.spend(claims, purpose)).flatten();
+                let ahead = has_lease.then(|| self.spend(claims, mode)).flatten();
                 match ahead {
                     Some(found) => Ok(found),
-                    None => self.ask_owner(line, *version, claims, purpose).await,
+                    None => {
+                        self.forward_to_owner(connection, *version, claims, mode)
+                            .await
+                    }
                 }
             }
-            By::Hearsay => Ok(self.decide_by_hearsay(claims, purpose)),
-            By::Nobody => Err(None),
+            Decider::Gossip => Ok(self.decide_by_gossip(claims, mode)),
+            Decider::Unassigned => Err(None),
         }
     }
 
     /// Whether a rejection with ring `other` is due to a handover that is still worth waiting for.
     fn is_changing(&self, other: &Ring, begun: Duration) -> bool {
-        let (seat, now) = (lock(&self.seat), self.now());
-        let differs = seat.ring().is_none_or(|own| own.version != other.version);
-        now < begun + CHANGE && (differs || seat.changed_within(now, CHANGE))
+        let (ownership, now) = (lock(&self.ownership), self.now());
+        let differs = ownership
+            .ring()
+            .is_none_or(|own| own.version != other.version);
+        now < begun + HANDOVER_WAIT && (differs || ownership.changed_within(now, HANDOVER_WAIT))
     }
 
-    fn has_ahead(&self, claim: &Claim) -> bool {
-        self.spend(std::slice::from_ref(claim), Purpose::Explain)
+    fn has_lease(&self, claim: &Claim) -> bool {
+        self.spend(std::slice::from_ref(claim), DecisionMode::Explain)
             .is_some()
     }
 
     /// Decides from leases.
-    fn spend(&self, claims: &[Claim], purpose: Purpose) -> Option<Vec<Finding>> {
-        lock(&self.purses).spend(claims, purpose, self.ledger.now())
+    fn spend(&self, claims: &[Claim], mode: DecisionMode) -> Option<Vec<ClaimResult>> {
+        lock(&self.leases).spend(claims, mode, self.store.now())
     }
 
     /// Forwards claims to their owner, and then requests leases for those that use them.
-    async fn ask_owner(
+    async fn forward_to_owner(
         &self,
-        line: &Line,
+        connection: &PeerConnection,
         version: u64,
         claims: &[Claim],
-        purpose: Purpose,
-    ) -> Found {
-        let found = line.ask(version, claims.to_vec(), purpose).await;
+        mode: DecisionMode,
+    ) -> ForwardResult {
+        let found = connection.request(version, claims.to_vec(), mode).await;
         if let Err(Some(other)) = &found {
             // The side with the older ring gets the newer one.
             let own = self.ring();
             match own.version > other.version {
-                true => line.tell(&Notice::Ring(own)),
-                false => self.learn(other.clone(), None),
+                true => connection.notify(&Notification::Ring(own)),
+                false => self.on_ring(other.clone(), None),
             }
         }
         let found = found?;
-        if purpose.counts() {
+        if mode.consumes() {
             for claim in claims.iter().filter(|it| it.sharing == Sharing::Lease) {
-                let pleas = lock(&self.purses).missed(claim, self.ledger.now());
-                self.plead(pleas);
+                let requests = lock(&self.leases).on_miss(claim, self.store.now());
+                self.send_lease_requests(requests);
             }
         }
         Ok(found)
     }
 
     /// Decides on the local counters, which include the peers' gossiped usage.
-    fn decide_by_hearsay(&self, claims: &[Claim], purpose: Purpose) -> Vec<Finding> {
-        let members = self.most_members.load(Ordering::Relaxed);
-        let (mut gossip, now) = (lock(&self.gossip), self.ledger.now());
-        if gossip.heard_within(now).is_none() {
-            self.alone.inc();
+    fn decide_by_gossip(&self, claims: &[Claim], mode: DecisionMode) -> Vec<ClaimResult> {
+        let members = self.peak_members.load(Ordering::Relaxed);
+        let (mut gossip, now) = (lock(&self.gossip), self.store.now());
+        if gossip.lag(now).is_none() {
+            self.local_fallbacks.inc();
         }
-        gossip.decide(claims, purpose, members, now, |seen| {
-            self.decide_here(seen, purpose)
+        gossip.decide(claims, mode, members, now, |seen| {
+            self.decide_here(seen, mode)
         })
     }
 
     /// Local fallback: decides by `onPartition`, because the owner is unreachable.
-    fn decide_alone(&self, claims: &[Claim], purpose: Purpose) -> Vec<Finding> {
-        self.alone.inc();
-        let members = self.most_members.load(Ordering::Relaxed);
-        decide_alone(claims, members, |shares| {
-            self.ledger.decide(shares, purpose)
-        })
+    fn fall_back(&self, claims: &[Claim], mode: DecisionMode) -> Vec<ClaimResult> {
+        self.local_fallbacks.inc();
+        let members = self.peak_members.load(Ordering::Relaxed);
+        decide_local_fallback(claims, members, |shares| self.store.decide(shares, mode))
     }
 }

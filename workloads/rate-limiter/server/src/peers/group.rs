@@ -8,42 +8,42 @@ use anyhow::Context;
 use prometheus::{IntCounter, Registry};
 use quorate_group::{Handle, Options, Running, data};
 use quorate_group_core::{Config, GroupId};
-use quorate_node::bus::Roads;
+use quorate_node::bus::PeerConfig;
 use quorate_node::dial::Dialler;
 use quorate_node::resolve::{Resolver, split};
 use quorate_node::tls::Tls;
 use quorate_raft::Contact;
 use quorate_rate_limiter_core::Checkpoint;
-use quorate_rate_limiter_core::ring::{Id, Machine};
+use quorate_rate_limiter_core::ring::{Machine, ProcessId};
 use quorate_rocks::{RocksOptions, RocksStore};
 use tokio::net::TcpListener;
 
 use super::Peers;
 use crate::FEATURE_LEVEL;
-use crate::archive::Archive;
-use crate::ledger::Ledger;
+use crate::checkpointer::Checkpointer;
+use crate::counter_store::CounterStore;
 use crate::settings::MemberSettings;
 
 /// The only group.
 pub const GROUP: GroupId = 1;
 /// The state is tiny, and the memory is needed for counters.
-const FEW_KILOBYTES: RocksOptions = RocksOptions {
+const ROCKS_OPTIONS: RocksOptions = RocksOptions {
     block_cache_bytes: 1 << 20,
     write_buffer_bytes: 1 << 20,
     max_open_files: 32,
 };
 /// Short enough to replace a dead leader before ownership leases expire.
-const ELECTION: Duration = Duration::from_millis(500);
-const HEARTBEAT: Duration = Duration::from_millis(50);
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// This process's replica of the metadata group.
-pub struct Government {
+pub struct MetadataGroup {
     /// The handle for reads and proposals.
     pub handle: Handle,
     /// Completes when the group stops.
     pub running: Running,
     /// Checkpoints counters to the same disk.
-    pub archive: Arc<Archive>,
+    pub checkpointer: Arc<Checkpointer>,
     /// Holds the lock on the data directory.
     _data: data::Data,
 }
@@ -51,25 +51,25 @@ pub struct Government {
 /// Opens the data directory, restores the checkpoint and starts the group.
 pub async fn start(
     settings: &MemberSettings,
-    ledger: Arc<Ledger>,
+    store: Arc<CounterStore>,
     listener: TcpListener,
     tls: Option<Arc<Tls>>,
     registry: &Registry,
-) -> anyhow::Result<(Peers, Government)> {
+) -> anyhow::Result<(Peers, MetadataGroup)> {
     let opened = settings.clone();
     let data = tokio::task::spawn_blocking(move || open(&opened)).await??;
     let file = Checkpoint::new(Arc::clone(&data.disks.disk));
-    let archive = Arc::new(Archive::new(file, Arc::clone(&ledger)));
-    let kept = Arc::clone(&archive);
-    let returns = tokio::task::spawn_blocking(move || kept.read()).await?;
+    let checkpointer = Arc::new(Checkpointer::new(file, Arc::clone(&store)));
+    let kept = Arc::clone(&checkpointer);
+    let has_checkpoint = tokio::task::spawn_blocking(move || kept.restore()).await?;
     let resolver = Arc::new(Resolver::new(settings.hosts_file.clone()));
     let contact = Contact {
         name: settings.name.clone(),
         address: settings.peer_address.clone(),
     };
     let core = Config {
-        election_timeout: ELECTION,
-        heartbeat_interval: HEARTBEAT,
+        election_timeout: ELECTION_TIMEOUT,
+        heartbeat_interval: HEARTBEAT_INTERVAL,
         feature_level: FEATURE_LEVEL,
         ..Config::new(contact, fastrand::u64(..))
     };
@@ -84,12 +84,12 @@ pub async fn start(
         .await
         .context("data-dir: the member cannot start; check the disk and its free space")?;
     let (host, _) = split(&settings.peer_address)?;
-    let roads = Roads {
+    let peer_config = PeerConfig {
         dialler: Dialler {
             from: settings.bind_address,
             resolver,
             tls,
-            patience: ELECTION,
+            timeout: ELECTION_TIMEOUT,
         },
         cluster: settings.cluster.as_str().into(),
         domain: host
@@ -98,25 +98,27 @@ pub async fn start(
             .into(),
         port: settings.bus_port,
     };
-    let id = Id {
+    let id = ProcessId {
         name: settings.name.clone(),
         incarnation: fastrand::u64(1..),
     };
-    let alone = IntCounter::new(
+    let local_fallbacks = IntCounter::new(
         "quorate_rate_limiter_alone_total",
         "Requests decided by local fallback because other members were unreachable",
     )?;
-    registry.register(Box::new(alone.clone()))?;
-    let government = Government {
+    registry.register(Box::new(local_fallbacks.clone()))?;
+    let metadata = MetadataGroup {
         handle,
         running,
-        archive,
+        checkpointer,
         _data: data,
     };
-    let mut peers = Peers::new(id, roads, ledger, alone);
-    peers.group = Some(government.handle.group(GROUP));
-    peers.returns.store(returns, Ordering::Relaxed);
-    Ok((peers, government))
+    let mut peers = Peers::new(id, peer_config, store, local_fallbacks);
+    peers.group = Some(metadata.handle.group(GROUP));
+    peers
+        .has_checkpoint
+        .store(has_checkpoint, Ordering::Relaxed);
+    Ok((peers, metadata))
 }
 
 /// Opens the data directory. Blocks.
@@ -127,6 +129,6 @@ fn open(settings: &MemberSettings) -> anyhow::Result<data::Data> {
         &settings.cluster,
         &settings.name,
         |disk| disk,
-        |dir| Ok(Arc::new(RocksStore::open(dir, &FEW_KILOBYTES)?)),
+        |dir| Ok(Arc::new(RocksStore::open(dir, &ROCKS_OPTIONS)?)),
     )
 }

@@ -7,14 +7,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_rate_limiter_core::ring::{Notice, Succession};
+use quorate_rate_limiter_core::ring::{Notification, RingChange};
 use tokio::time::timeout;
 
-use super::line::Line;
+use super::connection::PeerConnection;
 use super::{Peers, lock};
 
 /// How long to wait for a connection to a joining member, whose DNS name may not resolve yet.
-const FOUND_WITHIN: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Processes ring changes forever, and calls `is_done` after each handover.
 pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
@@ -23,7 +23,7 @@ pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
         let change = lock(&peers.changes).pop_front();
         match change {
             Some(change) => {
-                peers.follow(&change).await;
+                peers.apply_change(&change).await;
                 is_done();
             }
             None => changed.await,
@@ -34,67 +34,68 @@ pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
 impl Peers {
     /// Leaves the ring, and returns when this member's counters have been handed over.
     pub async fn leave(&self) {
-        self.leaves.cancel();
+        self.leaving.cancel();
         self.must_read.notify_one();
         self.has_left.cancelled().await;
     }
 
     /// Sends chunks to their recipients. A recipient that fails once is skipped afterwards, so that it delays no others.
-    pub(super) async fn ship(
+    pub(super) async fn send_chunks(
         &self,
-        pieces: Vec<(String, Vec<u8>)>,
+        chunks: Vec<(String, Vec<u8>)>,
         unreached: &mut BTreeSet<String>,
     ) {
-        for (heir, piece) in pieces {
-            let line = lock(&self.lines).get(&heir).cloned();
+        for (recipient, chunk) in chunks {
+            let line = lock(&self.connections).get(&recipient).cloned();
             let is_sent = match line {
-                Some(line) if !unreached.contains(&heir) => {
-                    line.deliver(line.connection(), &Notice::Moved(piece)).await
+                Some(line) if !unreached.contains(&recipient) => {
+                    line.deliver(line.generation(), &Notification::Handover(chunk))
+                        .await
                 }
                 _ => false,
             };
             if !is_sent {
-                unreached.insert(heir);
+                unreached.insert(recipient);
             }
         }
     }
 
     /// Hands over the counters that moved, and then acknowledges the new ring to every peer.
-    async fn follow(&self, change: &Succession) {
+    async fn apply_change(&self, change: &RingChange) {
         let (id, version) = (self.id(), change.after().version);
-        let lines = lock(&self.lines).clone();
-        if self.has_begun() && change.joining().all(|name| name != id.name) {
+        let lines = lock(&self.connections).clone();
+        if self.has_joined() && change.joining().all(|name| name != id.name) {
             let new = change.joining().filter_map(|name| lines.get(name));
-            let found = join_all(new.map(|line| line.opened(line.connection())));
-            let _ = timeout(FOUND_WITHIN, found).await;
+            let found = join_all(new.map(|line| line.opened(line.generation())));
+            let _ = timeout(CONNECT_TIMEOUT, found).await;
         }
-        let connections: Vec<_> = lines.values().map(Line::connection).collect();
-        self.ledger.close(change);
+        let connections: Vec<_> = lines.values().map(PeerConnection::generation).collect();
+        self.store.close_leases(change);
         let (mut next, mut unreached) = (Some(0), BTreeSet::new());
-        while let Some((pieces, place)) = next.and_then(|at| self.ledger.hand_over(at, change)) {
+        while let Some((chunks, place)) = next.and_then(|at| self.store.hand_over(at, change)) {
             next = Some(place);
-            self.ship(pieces, &mut unreached).await;
+            self.send_chunks(chunks, &mut unreached).await;
         }
-        self.ledger.drop_handed_over(change, &unreached);
+        self.store.drop_handed_over(change, &unreached);
         if !unreached.is_empty() {
             tracing::warn!(
                 ?unreached,
                 "counters cannot be handed over to these members: they use onPartition for one window"
             );
         }
-        let mut given = lock(&self.deeds).give(change, self.now());
-        let has_all = self.ledger.has_all();
-        given.retain(|heir, _| has_all && !unreached.contains(heir));
+        let mut receipts = lock(&self.losses).issue_receipts(change, self.now());
+        let has_all = self.store.is_complete();
+        receipts.retain(|recipient, _| has_all && !unreached.contains(recipient));
         let told = lines.iter().zip(connections).map(|((name, line), first)| {
             // If the connection was replaced, chunks may have been lost, so no receipt is sent.
-            let connection = line.connection();
-            let vouched = given.remove(name).filter(|_| connection == first);
-            let notice = Notice::Follows(id.clone(), version, vouched.unwrap_or_default());
+            let connection = line.generation();
+            let receipt = receipts.remove(name).filter(|_| connection == first);
+            let notice = Notification::RingAck(id.clone(), version, receipt.unwrap_or_default());
             async move { line.deliver(connection, &notice).await }
         });
         join_all(told).await;
-        self.followed.store(version, Ordering::Relaxed);
-        if self.leaves.is_cancelled() || !change.after().has(&id) {
+        self.handed_over_version.store(version, Ordering::Relaxed);
+        if self.leaving.is_cancelled() || !change.after().has(&id) {
             self.must_read.notify_one();
         }
     }

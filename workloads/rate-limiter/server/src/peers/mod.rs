@@ -2,15 +2,15 @@
 //! owner. `decide` forwards claims to the owners, or uses leases or gossip where the rule allows it; `notifications` carries
 //! the lease and gossip traffic.
 
-mod copies;
+mod connection;
 mod decide;
-mod door;
 mod group;
 mod handover;
-mod keeper;
-mod line;
-mod notices;
-mod petition;
+mod listener;
+mod membership;
+mod non_voter;
+mod notifications;
+mod replication;
 #[cfg(test)]
 mod tests;
 mod voters;
@@ -22,65 +22,67 @@ use std::time::Duration;
 
 use prometheus::IntCounter;
 use quorate_group::GroupHandle;
-use quorate_node::bus::Roads;
+use quorate_node::bus::PeerConfig;
 use quorate_rate_limiter_core::gossip::Gossip;
-use quorate_rate_limiter_core::lease::Purses;
-use quorate_rate_limiter_core::ring::{Deeds, Id, Notice, Ring, Seat, Succession};
+use quorate_rate_limiter_core::lease::LeaseCache;
+use quorate_rate_limiter_core::ring::{
+    LossTracker, Notification, OwnershipLease, ProcessId, Ring, RingChange,
+};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use tokio_util::codec::LengthDelimitedCodec;
 use tokio_util::sync::CancellationToken;
 
-pub use copies::copy;
-pub use door::answer;
-pub use group::{GROUP, Government, start};
+pub use group::{GROUP, MetadataGroup, start};
 pub use handover::hand_over;
-pub use keeper::keep;
-pub use notices::tell;
-pub use petition::petition;
-pub use voters::votes;
+pub use listener::serve_connection;
+pub use membership::run_voter;
+pub use non_voter::run_non_voter;
+pub use notifications::run_notifier;
+pub use replication::replicate;
+pub use voters::is_voter;
 
-use crate::ledger::{Ledger, uptime};
-use line::Line;
+use crate::counter_store::{CounterStore, uptime};
+use connection::PeerConnection;
 
 /// Large enough for 64 descriptors that each match 1,000 rules.
 const MAX_FRAME: usize = 4 << 20;
 /// A process that has not joined by then assumes that it is partitioned.
-const JOINS_WITHIN: Duration = Duration::from_secs(5);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// This member's cluster state and its connections to the other members.
 pub struct Peers {
-    ledger: Arc<Ledger>,
-    seat: Mutex<Seat>,
-    deeds: Mutex<Deeds>,
-    roads: Roads,
-    lines: Mutex<BTreeMap<String, Line>>,
+    store: Arc<CounterStore>,
+    ownership: Mutex<OwnershipLease>,
+    losses: Mutex<LossTracker>,
+    config: PeerConfig,
+    connections: Mutex<BTreeMap<String, PeerConnection>>,
     /// The quota leases that this member holds.
-    purses: Mutex<Purses>,
+    leases: Mutex<LeaseCache>,
     gossip: Mutex<Gossip>,
     /// Ring changes whose handover has not started.
-    changes: Mutex<VecDeque<Succession>>,
+    changes: Mutex<VecDeque<RingChange>>,
     /// The last ring version whose handover is complete.
-    followed: AtomicU64,
+    handed_over_version: AtomicU64,
     /// Notified when the ring is updated or a peer acknowledges it.
     has_changed: Notify,
     /// Triggers an early read of the ring.
     must_read: Notify,
     /// Cancelled to start leaving the ring. `has_left` is cancelled once the handover is complete.
-    leaves: CancellationToken,
+    leaving: CancellationToken,
     has_left: CancellationToken,
     /// Whether this member has ever been an active owner.
-    has_begun: AtomicBool,
+    has_joined: AtomicBool,
     /// The largest member count seen, which divides limits for local fallback. Using the current count would start new shares
     /// at each ring change. 0 until a count is known.
-    most_members: AtomicU32,
+    peak_members: AtomicU32,
     /// Whether counters were restored from a checkpoint. Some of them may now have other owners.
-    returns: AtomicBool,
+    has_checkpoint: AtomicBool,
     /// For serving non-voters: the Raft group, each one's last contact, and a lock that serializes their ring changes.
     group: Option<GroupHandle>,
-    heard: Mutex<BTreeMap<Id, Duration>>,
-    turn: tokio::sync::Mutex<()>,
-    alone: IntCounter,
+    last_contact: Mutex<BTreeMap<ProcessId, Duration>>,
+    ring_change_lock: tokio::sync::Mutex<()>,
+    local_fallbacks: IntCounter,
 }
 
 /// The framing of peer connections.
@@ -97,34 +99,39 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Peers {
     /// Creates the state of a process that has seen no ring.
-    pub fn new(id: Id, roads: Roads, ledger: Arc<Ledger>, alone: IntCounter) -> Self {
+    pub fn new(
+        id: ProcessId,
+        config: PeerConfig,
+        store: Arc<CounterStore>,
+        local_fallbacks: IntCounter,
+    ) -> Self {
         Self {
-            ledger,
-            purses: Mutex::new(Purses::new(fastrand::u64(..))),
+            store,
+            leases: Mutex::new(LeaseCache::new(fastrand::u64(..))),
             gossip: Mutex::new(Gossip::new(id.clone())),
-            deeds: Mutex::new(Deeds::new(id.clone())),
-            seat: Mutex::new(Seat::new(id)),
-            roads,
-            lines: Mutex::default(),
+            losses: Mutex::new(LossTracker::new(id.clone())),
+            ownership: Mutex::new(OwnershipLease::new(id)),
+            config,
+            connections: Mutex::default(),
             changes: Mutex::default(),
-            followed: AtomicU64::new(0),
+            handed_over_version: AtomicU64::new(0),
             has_changed: Notify::new(),
             must_read: Notify::new(),
-            leaves: CancellationToken::new(),
+            leaving: CancellationToken::new(),
             has_left: CancellationToken::new(),
-            has_begun: AtomicBool::new(false),
-            most_members: AtomicU32::new(0),
-            returns: AtomicBool::new(false),
+            has_joined: AtomicBool::new(false),
+            peak_members: AtomicU32::new(0),
+            has_checkpoint: AtomicBool::new(false),
             group: None,
-            heard: Mutex::default(),
-            turn: tokio::sync::Mutex::default(),
-            alone,
+            last_contact: Mutex::default(),
+            ring_change_lock: tokio::sync::Mutex::default(),
+            local_fallbacks,
         }
     }
 
     /// This process's identity.
-    pub fn id(&self) -> Id {
-        lock(&self.seat).id().clone()
+    pub fn id(&self) -> ProcessId {
+        lock(&self.ownership).id().clone()
     }
 
     /// The clock of the ownership lease.
@@ -134,66 +141,69 @@ impl Peers {
 
     /// Applies a ring that was read from the Raft group at `read_started`, or received from a peer (`None`). Opens a connection
     /// to each of its members.
-    pub fn learn(&self, ring: Ring, asked: Option<Duration>) {
-        let (mut seat, now) = (lock(&self.seat), self.now());
-        if !seat.can_learn(&ring, asked.is_some()) {
+    pub fn on_ring(&self, ring: Ring, read_started: Option<Duration>) {
+        let (mut ownership, now) = (lock(&self.ownership), self.now());
+        if !ownership.is_update(&ring, read_started.is_some()) {
             return;
         }
-        let before = seat.ring().cloned().unwrap_or_default();
-        let mut lines = lock(&self.lines);
+        let before = ownership.ring().cloned().unwrap_or_default();
+        let mut connections = lock(&self.connections);
         if before.version < ring.version {
             // A member that was removed from the Raft group cannot read the ring, but still has counters to hand over.
-            let shown = Notice::Ring(ring.clone());
-            lines.values().for_each(|line| line.tell(&shown));
+            let shown = Notification::Ring(ring.clone());
+            connections
+                .values()
+                .for_each(|connection| connection.notify(&shown));
         }
-        lines.retain(|name, _| ring.members.contains_key(name));
+        connections.retain(|name, _| ring.members.contains_key(name));
         let others = ring.members.keys();
-        for name in others.filter(|name| **name != seat.id().name) {
-            let open = || Line::open(self.roads.clone(), name.clone());
-            lines.entry(name.clone()).or_insert_with(open);
+        for name in others.filter(|name| **name != ownership.id().name) {
+            let open = || PeerConnection::open(self.config.clone(), name.clone());
+            connections.entry(name.clone()).or_insert_with(open);
         }
-        drop(lines);
-        lock(&self.gossip).meet(&ring);
+        drop(connections);
+        lock(&self.gossip).set_ring(&ring);
         self.count_members(ring.members.len());
         if before.version < ring.version {
-            let returns = ring.has(seat.id()) && self.returns.swap(false, Ordering::Relaxed);
+            let returns =
+                ring.has(ownership.id()) && self.has_checkpoint.swap(false, Ordering::Relaxed);
             let change = match returns {
-                true => Succession::returning(seat.id(), &ring),
-                false => Succession::new(seat.id(), &before, &ring),
+                true => RingChange::after_restart(ownership.id(), &ring),
+                false => RingChange::new(ownership.id(), &before, &ring),
             };
-            lock(&self.deeds).learn(&before, &ring, now);
+            lock(&self.losses).on_ring(&before, &ring, now);
             lock(&self.changes).push_back(change);
         }
-        seat.learn(ring, asked, now);
-        drop(seat);
-        self.look();
+        ownership.on_ring(ring, read_started, now);
+        drop(ownership);
+        self.on_state_change();
     }
 
     fn count_members(&self, members: usize) {
         let members = u32::try_from(members).unwrap_or(u32::MAX);
-        self.most_members.fetch_max(members, Ordering::Relaxed);
+        self.peak_members.fetch_max(members, Ordering::Relaxed);
     }
 
     /// Waits until clients may be served: the member has joined, or the join timed out and it knows its fallback share. Serving
     /// earlier would give every client a second full limit.
-    pub async fn can_answer(&self) {
-        let until = self.now() + JOINS_WITHIN;
-        let is_alone = || until < self.now() && self.most_members.load(Ordering::Relaxed) > 0;
-        while !self.has_begun() && !is_alone() {
+    pub async fn wait_until_ready(&self) {
+        let until = self.now() + JOIN_TIMEOUT;
+        let is_alone = || until < self.now() && self.peak_members.load(Ordering::Relaxed) > 0;
+        while !self.has_joined() && !is_alone() {
             let _ = timeout(Duration::from_millis(100), self.has_changed.notified()).await;
         }
     }
 
     /// Updates `has_joined` and wakes tasks that wait for a change.
-    fn look(&self) {
-        if lock(&self.seat).is_settled(self.now()) {
-            self.has_begun.store(true, Ordering::Relaxed);
+    fn on_state_change(&self) {
+        if lock(&self.ownership).is_settled(self.now()) {
+            self.has_joined.store(true, Ordering::Relaxed);
         }
         self.has_changed.notify_waiters();
     }
 
     /// Whether the member has ever joined. From then on it can serve every request, even if peers are unreachable.
-    pub fn has_begun(&self) -> bool {
-        self.has_begun.load(Ordering::Relaxed)
+    pub fn has_joined(&self) -> bool {
+        self.has_joined.load(Ordering::Relaxed)
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_node::dial::Dialler;
 use quorate_rate_limiter_core::ring::Command;
 use quorate_rate_limiter_core::{
-    Act, Algorithm, Claim, Finding, OnPartition, Purpose, Quota, Sharing, Source, Unit,
+    Action, Algorithm, Claim, ClaimResult, DecisionMode, OnPartition, Quota, Sharing, Source, Unit,
 };
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +22,7 @@ const MEMBERS: [&str; 3] = ["a-0", "a-1", "a-2"];
 struct World {
     peers: Vec<Arc<Peers>>,
     ring: Arc<Mutex<Ring>>,
-    doors: Vec<CancellationToken>,
+    listeners: Vec<CancellationToken>,
     _hosts: tempfile::TempDir,
 }
 
@@ -49,27 +49,32 @@ impl World {
         };
         let (mut peers, mut doors) = (Vec::new(), Vec::new());
         for (name, listener) in MEMBERS.into_iter().zip(listeners) {
-            let roads = Roads {
+            let roads = PeerConfig {
                 dialler: Dialler {
                     from: listener.local_addr().unwrap().ip(),
                     resolver: Arc::new(quorate_node::resolve::Resolver::new(Some(file.clone()))),
                     tls: None,
-                    patience: Duration::from_secs(1),
+                    timeout: Duration::from_secs(1),
                 },
                 cluster: "c".into(),
                 domain: ".peers".into(),
                 port,
             };
-            let id = Id {
+            let id = ProcessId {
                 name: name.into(),
                 incarnation: 1,
             };
             let alone = IntCounter::new("alone", "alone").unwrap();
-            let member = Arc::new(Peers::new(id, roads, Arc::new(Ledger::new(1000)), alone));
+            let member = Arc::new(Peers::new(
+                id,
+                roads,
+                Arc::new(CounterStore::new(1000)),
+                alone,
+            ));
             let door = CancellationToken::new();
             let (answering, stop) = (Arc::clone(&member), door.clone());
             tokio::spawn(accept(listener, 9, stop.clone(), move |stream, _| {
-                answer(
+                serve_connection(
                     Arc::clone(&answering),
                     None,
                     "c".into(),
@@ -77,9 +82,9 @@ impl World {
                     stop.clone(),
                 )
             }));
-            tokio::spawn(tell(Arc::clone(&member), || true));
+            tokio::spawn(run_notifier(Arc::clone(&member), || true));
             tokio::spawn(hand_over(Arc::clone(&member), || {}));
-            tokio::spawn(copy(Arc::clone(&member)));
+            tokio::spawn(replicate(Arc::clone(&member)));
             peers.push(member);
             doors.push(door);
         }
@@ -87,7 +92,7 @@ impl World {
         let world = Self {
             peers,
             ring: Arc::clone(&ring),
-            doors,
+            listeners: doors,
             _hosts: hosts,
         };
         let keeping = world.peers.clone();
@@ -95,12 +100,12 @@ impl World {
             loop {
                 for member in &keeping {
                     let ring = lock(&ring).clone();
-                    member.learn(ring, Some(member.now()));
+                    member.on_ring(ring, Some(member.now()));
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         });
-        while !world.peers.iter().all(|member| member.has_begun()) {
+        while !world.peers.iter().all(|member| member.has_joined()) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         world
@@ -124,7 +129,7 @@ impl World {
         let mut allowed = vec![0; self.peers.len()];
         for _ in 0..requests {
             for (member, allowed) in self.peers.iter().zip(&mut allowed) {
-                let decision = member.decide(claims, Purpose::Decide).await;
+                let decision = member.decide(claims, DecisionMode::Decide).await;
                 *allowed += u32::from(decision.is_allowed);
             }
         }
@@ -134,13 +139,13 @@ impl World {
 
 fn claim(number: u64, limit: u32) -> Claim {
     Claim {
-        ask: 0,
+        descriptor: 0,
         rule: None,
         key: number.into(),
-        root: number,
+        shard_key: number,
         quota: Quota::new(Algorithm::SlidingLog, limit, Unit::Hour),
         cost: 1,
-        act: Act::Take,
+        action: Action::Consume,
         is_shadow: false,
         sharing: Sharing::Owner,
         reserved: 0,
@@ -149,7 +154,7 @@ fn claim(number: u64, limit: u32) -> Claim {
 }
 
 #[tokio::test]
-async fn who_goes_hands_over_what_was_counted_and_who_comes_gets_it() {
+async fn leave_and_join_hand_counters_over() {
     let world = World::new().await;
     let claims: Vec<_> = (1..31).map(|number| strict(2 * number, LIMIT)).collect();
     let mut taken = vec![0; claims.len()];
@@ -172,7 +177,7 @@ async fn who_goes_hands_over_what_was_counted_and_who_comes_gets_it() {
 }
 
 #[tokio::test]
-async fn who_has_a_counter_next_knows_what_was_counted_for_long() {
+async fn long_window_counters_reach_the_successor() {
     const KEY: u64 = 2;
     let world = World::new().await;
     let mut claim = strict(KEY, LIMIT);
@@ -180,14 +185,18 @@ async fn who_has_a_counter_next_knows_what_was_counted_for_long() {
     let claims = [claim];
     let next = {
         let ring = lock(&world.ring);
-        let next = ring.next_after(ring.owner(KEY).unwrap(), KEY);
+        let next = ring.successor(ring.owner(KEY).unwrap(), KEY);
         MEMBERS.iter().position(|name| Some(*name) == next).unwrap()
     };
     let allowed = world.allowed(&claims, 2).await;
     let left = LIMIT - allowed.iter().sum::<u32>();
     assert!(left < LIMIT, "{allowed:?}");
-    let known = || world.peers[next].ledger.decide(&claims, Purpose::Explain);
-    while known().findings[0].remaining > left {
+    let known = || {
+        world.peers[next]
+            .store
+            .decide(&claims, DecisionMode::Explain)
+    };
+    while known().results[0].remaining > left {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
@@ -200,13 +209,13 @@ fn strict(number: u64, limit: u32) -> Claim {
     }
 }
 
-async fn seen(member: &Peers, claim: &Claim, purpose: Purpose) -> Finding {
+async fn seen(member: &Peers, claim: &Claim, purpose: DecisionMode) -> ClaimResult {
     let decision = member.decide(std::slice::from_ref(claim), purpose).await;
-    decision.findings[0]
+    decision.results[0]
 }
 
 #[tokio::test]
-async fn members_decide_alone_on_what_they_were_lent() {
+async fn members_decide_locally_from_leases() {
     const MANY: u32 = 600;
     let world = World::new().await;
     let claim = Claim {
@@ -216,9 +225,9 @@ async fn members_decide_alone_on_what_they_were_lent() {
     let (mut allowed, mut alone) = (0, 0);
     for _ in 0..MANY {
         for member in &world.peers {
-            let finding = seen(member, &claim, Purpose::Decide).await;
-            allowed += u32::from(finding.fits);
-            alone += u32::from(matches!(finding.source, Source::Loan(_)));
+            let finding = seen(member, &claim, DecisionMode::Decide).await;
+            allowed += u32::from(finding.is_within_limit);
+            alone += u32::from(matches!(finding.source, Source::Lease(_)));
         }
     }
     assert!((MANY / 2..=MANY).contains(&allowed), "{allowed}");
@@ -226,22 +235,29 @@ async fn members_decide_alone_on_what_they_were_lent() {
 }
 
 #[tokio::test]
-async fn members_hear_what_the_others_let_through() {
+async fn gossip_spreads_usage() {
     let world = World::new().await;
     let claim = Claim {
         sharing: Sharing::Gossip,
         ..claim(1, LIMIT)
     };
     for member in &world.peers {
-        while seen(member, &claim, Purpose::Explain).await.source == Source::Alone {
+        while seen(member, &claim, DecisionMode::Explain).await.source == Source::LocalFallback {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
     for _ in 0..LIMIT {
-        assert!(seen(&world.peers[0], &claim, Purpose::Decide).await.fits);
+        assert!(
+            seen(&world.peers[0], &claim, DecisionMode::Decide)
+                .await
+                .is_within_limit
+        );
     }
     for member in &world.peers {
-        while seen(member, &claim, Purpose::Explain).await.fits {
+        while seen(member, &claim, DecisionMode::Explain)
+            .await
+            .is_within_limit
+        {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -264,7 +280,7 @@ async fn any_member_answers_and_together_they_keep_one_limit() {
 }
 
 #[tokio::test]
-async fn who_goes_by_an_older_ring_is_shown_the_newer_one() {
+async fn newer_ring_spreads_through_requests() {
     let world = World::new().await;
     let claim = strict(1, LIMIT);
     let owner = world.owner(&claim);
@@ -273,10 +289,10 @@ async fn who_goes_by_an_older_ring_is_shown_the_newer_one() {
     // One member gets the new ring first. It passes it to the owner, and the owner to the third.
     let others = [1, 2].map(|next| &world.peers[(owner + next) % MEMBERS.len()]);
     let (owner, claims) = (&world.peers[owner], std::slice::from_ref(&claim));
-    others[0].learn(newer.clone(), None);
+    others[0].on_ring(newer.clone(), None);
     for member in others {
         while [owner, member].iter().any(|it| it.ring() != newer) {
-            seen(member, &claim, Purpose::Explain).await;
+            seen(member, &claim, DecisionMode::Explain).await;
         }
     }
     *lock(&world.ring) = newer.clone();
@@ -287,11 +303,11 @@ async fn who_goes_by_an_older_ring_is_shown_the_newer_one() {
 }
 
 #[tokio::test]
-async fn while_the_owner_is_away_each_has_its_share_or_what_the_rule_says() {
+async fn on_partition_applies_while_the_owner_is_unreachable() {
     let world = World::new().await;
     let (local, others) = (claim(1, LIMIT), 2..);
     let away = world.owner(&local);
-    world.doors[away].cancel();
+    world.listeners[away].cancel();
     let but_the_owner = |allowed: Vec<u32>| -> Vec<u32> {
         let others = allowed
             .into_iter()

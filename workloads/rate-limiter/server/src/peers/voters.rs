@@ -3,12 +3,12 @@
 use quorate_wire::rate_limiter::VOTERS;
 
 /// Splits a member's name into its pool name and ordinal.
-pub(super) fn numbered(name: &str) -> Option<(&str, usize)> {
+pub(super) fn split_ordinal(name: &str) -> Option<(&str, usize)> {
     let (pool, number) = name.rsplit_once('-')?;
     Some((pool, number.parse().ok()?))
 }
 
 /// Whether this member is, or will become, a voter in the metadata group.
-pub fn votes(name: &str) -> bool {
-    numbered(name).is_none_or(|(_, number)| number < VOTERS.into())
+pub fn is_voter(name: &str) -> bool {
+    split_ordinal(name).is_none_or(|(_, number)| number < VOTERS.into())
 }

@@ -4,26 +4,26 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_rate_limiter_core::{Act, Algorithm, Ask, Purpose, Quota, Unit, Window};
-use quorate_resp::{Args, Parser, Reply, Version, integer, is_password};
+use quorate_rate_limiter_core::{Action, Algorithm, DecisionMode, Descriptor, Quota, Unit, Window};
+use quorate_resp::{Args, Parser, Reply, Version, integer, password_matches};
 
 use crate::headers::seconds;
-use crate::limiter::{Limiter, TOGETHER};
+use crate::limiter::{Limiter, MAX_CONCURRENT_CHECKS};
 
 /// The text of an error reply.
-type Wrong = &'static str;
+type ErrorReply = &'static str;
 
-const NO_AUTH: Wrong = "NOAUTH Authentication required.";
+const NO_AUTH: ErrorReply = "NOAUTH Authentication required.";
 
 /// A connection's state.
 pub struct Session<'l> {
     limiter: &'l Limiter,
     password: Option<&'l [u8]>,
     /// True after `AUTH`, or if no password is set.
-    is_known: bool,
+    is_authenticated: bool,
     version: Version,
     /// Whether the connection closes after the pending replies.
-    pub ends: bool,
+    pub is_closing: bool,
 }
 
 impl<'l> Session<'l> {
@@ -31,54 +31,58 @@ impl<'l> Session<'l> {
         Self {
             limiter,
             password,
-            is_known: password.is_none(),
+            is_authenticated: password.is_none(),
             version: Version::default(),
-            ends: false,
+            is_closing: false,
         }
     }
 
     /// Executes all complete commands in `input` and returns the bytes consumed. Consecutive `CL.THROTTLE` commands run
     /// concurrently, so that a pipeline does not pay one peer round trip per command.
-    pub async fn answer(
+    pub async fn process(
         &mut self,
         parser: &mut Parser,
         input: &[u8],
         output: &mut Vec<u8>,
     ) -> usize {
-        let (mut at, mut asked) = (0, Vec::new());
-        while !self.ends {
+        let (mut at, mut pending) = (0, Vec::new());
+        while !self.is_closing {
             match parser.read(&input[at..]) {
                 Ok(Some(length)) => {
                     let args = parser.args(&input[at..]);
                     at += length;
-                    match self.is_known && is_throttle(args) {
-                        true => asked.push(Throttle::read(args)),
+                    match self.is_authenticated && is_throttle(args) {
+                        true => pending.push(Throttle::read(args)),
                         false => {
-                            self.throttle(&mut asked, output).await;
+                            self.throttle(&mut pending, output).await;
                             self.command(args, output);
                         }
                     }
-                    if asked.len() == TOGETHER {
-                        self.throttle(&mut asked, output).await;
+                    if pending.len() == MAX_CONCURRENT_CHECKS {
+                        self.throttle(&mut pending, output).await;
                     }
                 }
                 Ok(None) => break,
                 Err(malformed) => {
-                    self.throttle(&mut asked, output).await;
+                    self.throttle(&mut pending, output).await;
                     Reply::new(output, self.version).error(malformed);
-                    self.ends = true;
+                    self.is_closing = true;
                 }
             }
         }
-        self.throttle(&mut asked, output).await;
+        self.throttle(&mut pending, output).await;
         at
     }
 
-    async fn throttle(&self, asked: &mut Vec<Result<Throttle, Wrong>>, output: &mut Vec<u8>) {
-        let decided = asked.drain(..).map(|asked| async move {
-            match asked {
+    async fn throttle(
+        &self,
+        pending: &mut Vec<Result<Throttle, ErrorReply>>,
+        output: &mut Vec<u8>,
+    ) {
+        let decided = pending.drain(..).map(|pending| async move {
+            match pending {
                 Ok(throttle) => throttle.decide(self.limiter).await,
-                Err(wrong) => Err(wrong),
+                Err(error) => Err(error),
             }
         });
         for decided in join_all(decided).await {
@@ -88,7 +92,7 @@ impl<'l> Session<'l> {
                     reply.array(numbers.len());
                     numbers.into_iter().for_each(|number| reply.integer(number));
                 }
-                Err(wrong) => reply.error(wrong),
+                Err(error) => reply.error(error),
             }
         }
     }
@@ -104,16 +108,16 @@ impl<'l> Session<'l> {
         let mut reply = Reply::new(output, self.version);
         if is("QUIT") {
             reply.ok();
-            self.ends = true;
+            self.is_closing = true;
         } else if is("POST") || is("Host:") {
             // Any web page can make a browser send such a request here, and what follows would be commands.
-            self.ends = true;
+            self.is_closing = true;
         } else if is("AUTH") {
             match self.auth(args) {
                 Ok(()) => reply.ok(),
-                Err(wrong) => reply.error(wrong),
+                Err(error) => reply.error(error),
             }
-        } else if !self.is_known {
+        } else if !self.is_authenticated {
             reply.error(NO_AUTH);
         } else if is("PING") {
             match args.get(1) {
@@ -134,7 +138,7 @@ impl<'l> Session<'l> {
         }
     }
 
-    fn auth(&mut self, args: Args<'_>) -> Result<(), Wrong> {
+    fn auth(&mut self, args: Args<'_>) -> Result<(), ErrorReply> {
         match args.len() {
             2 if self.password.is_none() => Err(
                 "ERR AUTH <password> called without any password configured for the default user",
@@ -145,17 +149,17 @@ impl<'l> Session<'l> {
         }
     }
 
-    fn log_in(&mut self, user: &[u8], said: &[u8]) -> Result<(), Wrong> {
-        let is_right = self.password.is_none_or(|it| is_password(said, it));
+    fn log_in(&mut self, user: &[u8], said: &[u8]) -> Result<(), ErrorReply> {
+        let is_right = self.password.is_none_or(|it| password_matches(said, it));
         if user != b"default" || !is_right {
             return Err("WRONGPASS invalid username-password pair or user is disabled.");
         }
-        self.is_known = true;
+        self.is_authenticated = true;
         Ok(())
     }
 
     /// Handles the arguments of `HELLO`, including `AUTH`. Returns the requested protocol version.
-    fn greeted(&mut self, args: Args<'_>) -> Result<Version, Wrong> {
+    fn negotiate(&mut self, args: Args<'_>) -> Result<Version, ErrorReply> {
         let version = match args.get(1) {
             None => self.version,
             Some(b"2") => Version::Resp2,
@@ -167,13 +171,13 @@ impl<'l> Session<'l> {
         if let Some(at) = options.find(|at| args[*at].eq_ignore_ascii_case(b"AUTH")) {
             self.log_in(&args[at + 1], &args[at + 2])?;
         }
-        self.is_known.then_some(version).ok_or(NO_AUTH)
+        self.is_authenticated.then_some(version).ok_or(NO_AUTH)
     }
 
     fn hello(&mut self, args: Args<'_>, output: &mut Vec<u8>) {
-        self.version = match self.greeted(args) {
+        self.version = match self.negotiate(args) {
             Ok(version) => version,
-            Err(wrong) => return Reply::new(output, self.version).error(wrong),
+            Err(error) => return Reply::new(output, self.version).error(error),
         };
         let mut reply = Reply::new(output, self.version);
         reply.map(4);
@@ -207,7 +211,7 @@ struct Throttle {
 }
 
 impl Throttle {
-    fn read(args: Args<'_>) -> Result<Self, Wrong> {
+    fn read(args: Args<'_>) -> Result<Self, ErrorReply> {
         if !(5..=6).contains(&args.len()) {
             return Err("ERR wrong number of arguments for 'cl.throttle' command");
         }
@@ -240,26 +244,26 @@ impl Throttle {
 
     /// Returns redis-cell's reply: limited (0 or 1), limit, remaining, retry-after seconds (-1 if allowed or never possible),
     /// and seconds until reset.
-    async fn decide(self, limiter: &Limiter) -> Result<[i64; 5], Wrong> {
-        let ask = Ask {
+    async fn decide(self, limiter: &Limiter) -> Result<[i64; 5], ErrorReply> {
+        let descriptor = Descriptor {
             domain: "",
             entries: &[("key", self.key.as_str())],
             cost: self.cost,
-            act: Act::Take,
-            own: Some(self.quota),
+            action: Action::Consume,
+            limit_override: Some(self.quota),
         };
-        let judgement = limiter.judge(&[ask], Purpose::Decide).await;
-        let Some(said) = judgement.said().next() else {
+        let verdict = limiter.evaluate(&[descriptor], DecisionMode::Decide).await;
+        let Some(said) = verdict.results().next() else {
             return Err("ERR no counter was asked");
         };
         let whole = |time: Duration| i64::try_from(seconds(time)).unwrap_or(i64::MAX);
-        let retry = said.retry_after().filter(|_| said.refuses());
+        let retry = said.retry_after().filter(|_| said.is_over_limit());
         Ok([
-            i64::from(said.refuses()),
+            i64::from(said.is_over_limit()),
             self.quota.burst.into(),
-            said.finding.remaining.into(),
+            said.outcome.remaining.into(),
             retry.map_or(-1, whole),
-            whole(Duration::from_micros(said.finding.fresh_in)),
+            whole(Duration::from_micros(said.outcome.reset_after)),
         ])
     }
 }

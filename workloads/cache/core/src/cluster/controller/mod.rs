@@ -3,9 +3,9 @@
 //! It uses only the map, the nodes' requests and its own clock. The map validates each decision again when it is applied.
 //! At most one proposal is in flight.
 
-mod balance;
+mod failover;
 mod placement;
-mod succession;
+mod rebalance;
 #[cfg(test)]
 mod tests;
 
@@ -16,14 +16,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_group_core::FIRST_LEVEL;
 
-use self::succession::Succession;
-use super::bus::{Ask, Message, Position, Tell};
-use super::map::{Command, Id, Layout, Machine, Map, Member, Name, Role};
+use self::failover::Failover;
+use super::bus::{ControllerRequest, ControllerResponse, Message, Position};
+use super::map::{ClusterMap, Command, Layout, MapStateMachine, Member, Name, ProcessId, Role};
 use super::settings::Settings;
 use crate::planted::planted;
 
 /// A node that the layout does not need is forgotten after this many replication timeouts without a heartbeat.
-const SILENCES: u32 = 4;
+const FORGET_AFTER_TIMEOUTS: u32 = 4;
 
 /// An input to the controller.
 #[derive(Clone, Debug)]
@@ -35,20 +35,20 @@ pub enum Input {
     /// The group's feature level, as the local member has applied it.
     Level(u32),
     /// The map, as the local member has applied it.
-    Map(Arc<Map>),
+    Map(Arc<ClusterMap>),
     /// A request from a node.
-    Ask {
+    Request {
         /// The sender.
-        from: Id,
+        from: ProcessId,
         /// The request.
-        ask: Ask,
+        request: ControllerRequest,
     },
     /// A linearizable read has completed.
     Read {
         /// The number from [`Effect::Read`].
         round: u64,
         /// The map that was read; `None` if the read failed.
-        map: Option<Arc<Map>>,
+        map: Option<Arc<ClusterMap>>,
     },
     /// A proposal has completed.
     Proposed {
@@ -58,7 +58,7 @@ pub enum Input {
         outcome: Outcome,
     },
     /// Sets the desired layout. The caller repeats it until the map shows it.
-    Want(Layout),
+    SetLayout(Layout),
 }
 
 /// The result of a proposal.
@@ -98,7 +98,7 @@ pub enum Effect {
 
 /// A node's latest heartbeat.
 #[derive(Clone, Copy, Debug)]
-struct Heard {
+struct LastHeartbeat {
     incarnation: u64,
     at: Duration,
     position: Option<Position>,
@@ -107,49 +107,49 @@ struct Heard {
 /// A primary's request to renew its lease.
 #[derive(Clone, Debug)]
 struct Renewal {
-    from: Id,
+    from: ProcessId,
     sent: u64,
     received: Duration,
 }
 
 /// The period in which this controller is the active one.
 #[derive(Clone, Copy, Debug)]
-struct Reign {
-    number: u64,
+struct Tenure {
+    epoch: u64,
     since: Duration,
 }
 
 /// The controller's state machine. It does no I/O.
 #[derive(Debug)]
 pub struct Controller {
-    id: Id,
+    id: ProcessId,
     settings: Settings,
     leader: Option<Name>,
     /// The group's feature level.
     level: u32,
-    map: Arc<Map>,
+    map: Arc<ClusterMap>,
     /// Identifies the latest attempt to become active. Earlier attempts count as another controller's.
     token: u64,
-    reign: Option<Reign>,
-    heard: BTreeMap<Name, Heard>,
+    tenure: Option<Tenure>,
+    heartbeats: BTreeMap<Name, LastHeartbeat>,
     /// Map changes requested by nodes: the latest per node and request type.
-    wanted: BTreeMap<(Name, u8), Command>,
+    pending_commands: BTreeMap<(Name, u8), Command>,
     /// The latest desired layout, until it is proposed.
     layout: Option<Layout>,
-    waiting: BTreeMap<Name, Renewal>,
+    pending_renewals: BTreeMap<Name, Renewal>,
     reading: Option<(u64, Vec<Renewal>)>,
     proposal: Option<u64>,
     /// The map version that resulted from the latest proposal.
-    answered: u64,
+    applied_version: u64,
     /// The counter for read rounds and proposal tickets.
     last_number: u64,
-    succession: Succession,
-    next: Duration,
+    failover: Failover,
+    next_tick: Duration,
 }
 
 impl Controller {
     /// Creates an inactive controller.
-    pub fn new(id: Id, settings: Settings, now: Duration) -> Self {
+    pub fn new(id: ProcessId, settings: Settings, now: Duration) -> Self {
         Self {
             id,
             settings,
@@ -157,17 +157,17 @@ impl Controller {
             level: FIRST_LEVEL,
             map: Arc::default(),
             token: 0,
-            reign: None,
-            heard: BTreeMap::new(),
-            wanted: BTreeMap::new(),
+            tenure: None,
+            heartbeats: BTreeMap::new(),
+            pending_commands: BTreeMap::new(),
             layout: None,
-            waiting: BTreeMap::new(),
+            pending_renewals: BTreeMap::new(),
             reading: None,
             proposal: None,
-            answered: 0,
+            applied_version: 0,
             last_number: 0,
-            succession: Succession::default(),
-            next: now,
+            failover: Failover::default(),
+            next_tick: now,
         }
     }
 
@@ -177,116 +177,132 @@ impl Controller {
             Input::Tick => {}
             Input::Leader(leader) => self.leader = leader,
             Input::Level(level) => self.level = level,
-            Input::Map(map) => self.learn(map, now, out),
-            Input::Ask { from, ask } => self.asked(from, ask, now, out),
-            Input::Read { round, map } => self.read(round, map, now, out),
-            Input::Proposed { ticket, outcome } => self.proposed(ticket, outcome),
-            Input::Want(layout) => self.layout = Some(layout),
+            Input::Map(map) => self.update_map(map, now, out),
+            Input::Request { from, request } => self.handle_request(from, request, now, out),
+            Input::Read { round, map } => self.on_read(round, map, now, out),
+            Input::Proposed { ticket, outcome } => self.on_proposed(ticket, outcome),
+            Input::SetLayout(layout) => self.layout = Some(layout),
         }
-        if self.leads() {
+        if self.is_leader() {
             self.decide(now, out);
-            self.confirm(out);
+            self.start_lease_read(out);
         }
-        self.next = now + self.settings.renew_every / 4;
+        self.next_tick = now + self.settings.renew_interval / 4;
     }
 
     /// The latest time for the next [`Input::Tick`].
     pub fn deadline(&self) -> Duration {
-        self.next
+        self.next_tick
     }
 
     /// Whether this is the active controller, as far as it knows.
-    pub fn reigns(&self) -> bool {
-        self.leads() && self.reign.is_some()
+    pub fn is_active(&self) -> bool {
+        self.is_leader() && self.tenure.is_some()
     }
 
-    fn leads(&self) -> bool {
+    fn is_leader(&self) -> bool {
         self.leader.as_ref() == Some(&self.id.name)
     }
 
-    fn number(&mut self) -> u64 {
+    fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
     }
 
-    fn learn(&mut self, map: Arc<Map>, now: Duration, out: &mut Vec<Effect>) {
+    fn update_map(&mut self, map: Arc<ClusterMap>, now: Duration, out: &mut Vec<Effect>) {
         if map.version <= self.map.version {
             return;
         }
         self.map = map;
-        let ruler = self.map.ruler.as_ref();
-        let reigns = ruler.is_some_and(|ruler| ruler.id == self.id && ruler.token == self.token);
-        let number = self.map.reign;
-        if !reigns {
-            self.reign = None;
-        } else if self.reign.is_none_or(|reign| reign.number != number) {
-            self.reign = Some(Reign { number, since: now });
-            self.succession = Succession::default();
+        let active = self.map.controller.as_ref();
+        let is_active =
+            active.is_some_and(|active| active.id == self.id && active.token == self.token);
+        let number = self.map.controller_epoch;
+        if !is_active {
+            self.tenure = None;
+        } else if self.tenure.is_none_or(|tenure| tenure.epoch != number) {
+            self.tenure = Some(Tenure {
+                epoch: number,
+                since: now,
+            });
+            self.failover = Failover::default();
         }
-        self.succession.learn(&self.map, now);
-        if self.reigns() {
+        self.failover.update_map(&self.map, now);
+        if self.is_active() {
             for name in self.map.nodes.keys() {
                 let map = self.map.clone();
-                tell(name, Tell::Map(map), out);
+                send_response(name, ControllerResponse::Map(map), out);
             }
         }
     }
 
-    fn asked(&mut self, from: Id, ask: Ask, now: Duration, out: &mut Vec<Effect>) {
-        if !self.leads() {
-            if matches!(ask, Ask::Renew { .. }) {
+    fn handle_request(
+        &mut self,
+        from: ProcessId,
+        request: ControllerRequest,
+        now: Duration,
+        out: &mut Vec<Effect>,
+    ) {
+        if !self.is_leader() {
+            if matches!(request, ControllerRequest::Renew { .. }) {
                 // An inactive controller names the leader, never itself: that would be a redirect loop.
                 let leader = self.leader.clone();
-                tell(&from.name, Tell::Ruler(leader), out);
+                send_response(
+                    &from.name,
+                    ControllerResponse::ActiveController(leader),
+                    out,
+                );
             }
             return;
         }
-        match ask {
-            _ if ask == Ask::FAILURES => self.report_failures(&from.name, now, out),
-            Ask::Register { replaces, contact } => {
+        match request {
+            _ if request == ControllerRequest::FAILURES => {
+                self.report_failures(&from.name, now, out)
+            }
+            ControllerRequest::Register { replaces, contact } => {
                 let key = (from.name.clone(), 0);
                 let register = Command::Register {
                     id: from,
                     replaces,
                     contact,
                 };
-                self.wanted.insert(key, register);
+                self.pending_commands.insert(key, register);
             }
-            Ask::Sync {
+            ControllerRequest::UpdateInSync {
                 shard,
                 epoch,
                 revision,
                 in_sync,
             } => {
-                let sync = Command::Sync {
+                let sync = Command::UpdateInSync {
                     shard,
                     epoch,
                     revision,
                     in_sync,
                 };
-                self.wanted.insert((from.name, 1), sync);
+                self.pending_commands.insert((from.name, 1), sync);
             }
-            Ask::Hand {
+            ControllerRequest::FinishMigration {
                 shard,
                 epoch,
-                gift,
+                migration,
                 to_epoch,
             } => {
-                let hand = Command::Hand {
+                let finish = Command::FinishMigration {
                     shard,
                     epoch,
-                    gift,
+                    migration,
                     to_epoch,
                 };
-                self.wanted.insert((from.name, 2), hand);
+                self.pending_commands.insert((from.name, 2), finish);
             }
-            Ask::Resign { shard, epoch } => {
+            ControllerRequest::Resign { shard, epoch } => {
                 let is_primary = self.map.role(&from) == (Role::Primary { shard, epoch });
                 if is_primary {
-                    self.succession.resigned(shard, epoch);
+                    self.failover.on_resigned(shard, epoch);
                 }
             }
-            Ask::Renew {
+            ControllerRequest::Renew {
                 sent,
                 version,
                 position,
@@ -297,35 +313,42 @@ impl Controller {
     /// Tells a member which processes are silent. A new controller waits until all have had time to find it.
     fn report_failures(&self, to: &Name, now: Duration, out: &mut Vec<Effect>) {
         let timeout = self.settings.failure_timeout();
-        if self.reign.is_none_or(|reign| now < reign.since + timeout) {
+        if self
+            .tenure
+            .is_none_or(|tenure| now < tenure.since + timeout)
+        {
             return;
         }
         let nodes = self.map.nodes.iter();
-        let ids = nodes.map(|(name, member)| Id::of((name, &member.incarnation)));
+        let ids = nodes.map(|(name, member)| ProcessId::of((name, &member.incarnation)));
         let failed = ids.filter(|id| {
-            let heard = self.heard.get(&id.name);
-            heard.is_none_or(|it| it.incarnation != id.incarnation || now >= it.at + timeout)
+            let heartbeat = self.heartbeats.get(&id.name);
+            heartbeat.is_none_or(|it| it.incarnation != id.incarnation || now >= it.at + timeout)
         });
-        tell(to, Tell::Failed(failed.collect()), out);
+        send_response(to, ControllerResponse::Failed(failed.collect()), out);
     }
 
     fn renew(
         &mut self,
-        from: Id,
+        from: ProcessId,
         (sent, version, position): (u64, u64, Option<Position>),
         now: Duration,
         out: &mut Vec<Effect>,
     ) {
-        let heard = Heard {
+        let heartbeat = LastHeartbeat {
             incarnation: from.incarnation,
             at: now,
             position,
         };
-        self.heard.insert(from.name.clone(), heard);
-        tell(&from.name, Tell::Ruler(self.leader.clone()), out);
+        self.heartbeats.insert(from.name.clone(), heartbeat);
+        send_response(
+            &from.name,
+            ControllerResponse::ActiveController(self.leader.clone()),
+            out,
+        );
         if version < self.map.version {
             let map = self.map.clone();
-            tell(&from.name, Tell::Map(map), out);
+            send_response(&from.name, ControllerResponse::Map(map), out);
         }
         if let Role::Primary { .. } = self.map.role(&from) {
             let renewal = Renewal {
@@ -333,109 +356,117 @@ impl Controller {
                 sent,
                 received: now,
             };
-            self.waiting.insert(from.name, renewal);
+            self.pending_renewals.insert(from.name, renewal);
         }
     }
 
     /// Starts one linearizable read for all pending renewals, to confirm that it is still active. Later ones wait for the next.
-    fn confirm(&mut self, out: &mut Vec<Effect>) {
-        if self.reign.is_none() || self.reading.is_some() || self.waiting.is_empty() {
+    fn start_lease_read(&mut self, out: &mut Vec<Effect>) {
+        if self.tenure.is_none() || self.reading.is_some() || self.pending_renewals.is_empty() {
             return;
         }
-        let renewals = std::mem::take(&mut self.waiting).into_values().collect();
-        let round = self.number();
-        if planted!(DeposedRulerGrants) {
+        let renewals = std::mem::take(&mut self.pending_renewals)
+            .into_values()
+            .collect();
+        let round = self.next_number();
+        if planted!(DeposedControllerGrants) {
             return self.grant(renewals, out);
         }
         self.reading = Some((round, renewals));
         out.push(Effect::Read { round });
     }
 
-    fn read(&mut self, round: u64, map: Option<Arc<Map>>, now: Duration, out: &mut Vec<Effect>) {
+    fn on_read(
+        &mut self,
+        round: u64,
+        map: Option<Arc<ClusterMap>>,
+        now: Duration,
+        out: &mut Vec<Effect>,
+    ) {
         let Some((_, renewals)) = self.reading.take_if(|(reading, _)| *reading == round) else {
             return;
         };
         if let Some(map) = map {
-            self.learn(map, now, out);
+            self.update_map(map, now, out);
             self.grant(renewals, out);
         }
     }
 
     /// Grants leases from a map that was read after the renewals arrived. [`crate::cluster`] has the safety argument.
     fn grant(&mut self, renewals: Vec<Renewal>, out: &mut Vec<Effect>) {
-        if self.reign.is_none() || self.map.version < self.answered {
+        if self.tenure.is_none() || self.map.version < self.applied_version {
             return;
         }
         for renewal in renewals {
             let Role::Primary { shard, epoch } = self.map.role(&renewal.from) else {
                 continue;
             };
-            if self.succession.grant(shard, epoch, renewal.received) {
-                let lease = Tell::Lease {
+            if self.failover.grant(shard, epoch, renewal.received) {
+                let lease = ControllerResponse::Lease {
                     to: renewal.from.incarnation,
                     sent: renewal.sent,
                     shard,
                     epoch,
                 };
-                tell(&renewal.from.name, lease, out);
+                send_response(&renewal.from.name, lease, out);
             }
         }
     }
 
-    fn proposed(&mut self, ticket: u64, outcome: Outcome) {
+    fn on_proposed(&mut self, ticket: u64, outcome: Outcome) {
         if self
             .proposal
-            .take_if(|under_way| *under_way == ticket)
+            .take_if(|in_flight| *in_flight == ticket)
             .is_none()
         {
             return;
         }
         match outcome {
             Outcome::Applied(answer) => {
-                self.answered = self.answered.max(Machine::version(&answer));
-                self.succession.decided();
+                self.applied_version = self.applied_version.max(MapStateMachine::version(&answer));
+                self.failover.on_proposal_done();
             }
-            Outcome::Refused => self.succession.decided(),
+            Outcome::Refused => self.failover.on_proposal_done(),
             // The proposal may still be applied at any time. Only a new controller epoch fences it.
             Outcome::Unknown => {
-                self.reign = None;
+                self.tenure = None;
                 self.token += 1;
             }
         }
     }
 
     fn decide(&mut self, now: Duration, out: &mut Vec<Effect>) {
-        if self.proposal.is_some() || self.map.version < self.answered {
+        if self.proposal.is_some() || self.map.version < self.applied_version {
             return;
         }
         let mut commands = Vec::new();
-        match self.reign {
+        match self.tenure {
             None => {
                 self.token += 1;
-                commands.push(Command::Reign {
-                    ruler: self.id.clone(),
+                commands.push(Command::Activate {
+                    controller: self.id.clone(),
                     token: self.token,
                 });
             }
-            Some(reign) => {
-                let mut wanted = std::mem::take(&mut self.wanted);
+            Some(tenure) => {
+                let mut wanted = std::mem::take(&mut self.pending_commands);
                 if !wanted.is_empty() {
                     // Drop the commands that the map would reject anyway.
-                    let mut map = Map::clone(&self.map);
+                    let mut map = ClusterMap::clone(&self.map);
                     wanted.retain(|_, command| {
-                        !disinherits(&map, command) && map.apply(command.clone())
+                        !drops_last_live_replicas(&map, command) && map.apply(command.clone())
                     });
                 }
                 commands.extend(wanted.into_values());
                 let layout = self.layout.take();
-                commands.extend(layout.map(|layout| Command::Want {
-                    reign: reign.number,
+                commands.extend(layout.map(|layout| Command::SetLayout {
+                    controller_epoch: tenure.epoch,
                     layout,
                 }));
-                self.forget(reign, now, &mut commands);
-                self.succeed(reign, now, &mut commands, out);
-                self.place(reign, now, &mut commands);
-                self.balance(reign, &mut commands);
+                self.forget_unused_nodes(tenure, now, &mut commands);
+                self.fail_over(tenure, now, &mut commands, out);
+                self.assign_nodes(tenure, now, &mut commands);
+                self.rebalance(tenure, &mut commands);
             }
         }
         // The group would refuse the whole batch for one command above its level.
@@ -443,27 +474,33 @@ impl Controller {
         if commands.is_empty() {
             return;
         }
-        let ticket = self.number();
+        let ticket = self.next_number();
         self.proposal = Some(ticket);
-        let command = Machine::encode(commands);
+        let command = MapStateMachine::encode(commands);
         out.push(Effect::Propose { ticket, command });
     }
 
     /// Forgets nodes that the layout does not need, that hold no data, and that have long been silent.
-    fn forget(&self, reign: Reign, now: Duration, commands: &mut Vec<Command>) {
-        let (map, long) = (&self.map, self.settings.silence * SILENCES);
+    fn forget_unused_nodes(&self, tenure: Tenure, now: Duration, commands: &mut Vec<Command>) {
+        let (map, timeout) = (
+            &self.map,
+            self.settings.replication_timeout * FORGET_AFTER_TIMEOUTS,
+        );
         let gone = |(name, member): &(&Name, &Member)| {
-            let id = Id::of((*name, &member.incarnation));
-            let since = self.heard.get(*name).map_or(reign.since, |heard| heard.at);
+            let id = ProcessId::of((*name, &member.incarnation));
+            let since = self
+                .heartbeats
+                .get(*name)
+                .map_or(tenure.since, |heartbeat| heartbeat.at);
             let is_needed = map.layout.keeps(name) || map.role(&id) != Role::Idle;
-            !is_needed && now >= since.max(reign.since) + long
+            !is_needed && now >= since.max(tenure.since) + timeout
         };
         commands.extend(
             map.nodes
                 .iter()
                 .filter(gone)
                 .map(|(name, _)| Command::Forget {
-                    reign: reign.number,
+                    controller_epoch: tenure.epoch,
                     name: name.clone(),
                 }),
         );
@@ -472,16 +509,18 @@ impl Controller {
 
 /// Whether a command would leave no live process in sync. A dead primary's last request may drop the replicas that now have the
 /// only copy. Ignoring it is safe: while the map lists them, the primary has acknowledged nothing without them.
-fn disinherits(map: &Map, command: &Command) -> bool {
-    let Command::Sync { in_sync, .. } = command else {
+fn drops_last_live_replicas(map: &ClusterMap, command: &Command) -> bool {
+    let Command::UpdateInSync { in_sync, .. } = command else {
         return false;
     };
-    !in_sync.iter().any(|one| map.knows(&Id::of(one)))
+    !in_sync
+        .iter()
+        .any(|one| map.is_registered(&ProcessId::of(one)))
 }
 
-fn tell(to: &Name, tell: Tell, out: &mut Vec<Effect>) {
+fn send_response(to: &Name, response: ControllerResponse, out: &mut Vec<Effect>) {
     out.push(Effect::Send {
         to: to.clone(),
-        message: Message::Tell(tell),
+        message: Message::Response(response),
     });
 }

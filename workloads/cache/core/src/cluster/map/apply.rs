@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Contact, Gift, Id, Layout, Map, Member, Name, Ruler, Shard};
+use super::{
+    ActiveController, ClusterMap, Endpoint, Layout, Member, Name, ProcessId, Shard, SlotMigration,
+};
 use crate::cluster::wire::wire;
 use crate::planted::planted;
 use crate::slot::Slots;
@@ -12,46 +14,46 @@ use crate::slot::Slots;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// Starts a new controller epoch. This fences all in-flight decisions of earlier controllers.
-    Reign {
+    Activate {
         /// The new active controller.
-        ruler: Id,
+        controller: ProcessId,
         /// Identifies the controller's attempt.
         token: u64,
     },
     /// Registers a process under its pod name.
     Register {
         /// The process.
-        id: Id,
+        id: ProcessId,
         /// The incarnation to replace. It makes a late command of a dead process fail.
         replaces: Option<u64>,
         /// The address for clients.
-        contact: Contact,
+        contact: Endpoint,
     },
     /// Sets the desired layout.
-    Want {
+    SetLayout {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
         /// The numbers of shards and replicas.
         layout: Layout,
     },
     /// Removes a node permanently.
     Forget {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
         /// Its name.
         name: Name,
     },
     /// Creates the first shards.
-    Found {
+    CreateShards {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
         /// Their slots.
         shards: Vec<Slots>,
     },
     /// Sets the members of a shard.
-    Place {
+    AssignMembers {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
         /// The shard.
         shard: u32,
         /// The new members.
@@ -60,16 +62,16 @@ pub enum Command {
     /// Promotes a new primary.
     Promote {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
         /// The shard.
         shard: u32,
         /// The epoch that it ends.
         epoch: u64,
         /// The new primary.
-        to: Id,
+        to: ProcessId,
     },
     /// Replaces the in-sync set. Even an unchanged set raises the revision, which fences the primary's earlier proposals.
-    Sync {
+    UpdateInSync {
         /// The shard.
         shard: u32,
         /// The primary's epoch.
@@ -80,21 +82,21 @@ pub enum Command {
         in_sync: BTreeMap<Name, u64>,
     },
     /// Adds shards without slots.
-    Grow {
+    AddShards {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
         /// The new number of shards.
         shards: u32,
     },
     /// Removes the last shard, if it has no slots and no migration is running.
-    Shrink {
+    RemoveShard {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
     },
     /// Starts a slot migration.
-    Give {
+    StartMigration {
         /// The fencing token.
-        reign: u64,
+        controller_epoch: u64,
         /// The source shard.
         shard: u32,
         /// The target shard.
@@ -103,30 +105,30 @@ pub enum Command {
         slots: Slots,
     },
     /// Commits a slot migration: the target owns the slots from now on.
-    Hand {
+    FinishMigration {
         /// The source shard.
         shard: u32,
         /// Its primary's epoch.
         epoch: u64,
         /// The migration's id.
-        gift: u64,
+        migration: u64,
         /// The importing primary's epoch.
         to_epoch: u64,
     },
 }
 wire!(enum Command {
-    1 Reign { ruler, token },
+    1 Activate { controller, token },
     2 Register { id, replaces, contact },
-    3 Forget { reign, name },
-    4 Found { reign, shards },
-    5 Place { reign, shard, members },
-    6 Promote { reign, shard, epoch, to },
-    7 Sync { shard, epoch, revision, in_sync },
-    8 Grow { reign, shards },
-    9 Shrink { reign },
-    10 Give { reign, shard, to, slots },
-    11 Hand { shard, epoch, gift, to_epoch },
-    12 Want { reign, layout },
+    3 Forget { controller_epoch, name },
+    4 CreateShards { controller_epoch, shards },
+    5 AssignMembers { controller_epoch, shard, members },
+    6 Promote { controller_epoch, shard, epoch, to },
+    7 UpdateInSync { shard, epoch, revision, in_sync },
+    8 AddShards { controller_epoch, shards },
+    9 RemoveShard { controller_epoch },
+    10 StartMigration { controller_epoch, shard, to, slots },
+    11 FinishMigration { shard, epoch, migration, to_epoch },
+    12 SetLayout { controller_epoch, layout },
 });
 
 impl Command {
@@ -134,23 +136,23 @@ impl Command {
     /// next level, and the server's `FEATURE_LEVEL` rises with it.
     pub fn level(&self) -> u32 {
         match self {
-            Self::Reign { .. }
+            Self::Activate { .. }
             | Self::Register { .. }
-            | Self::Want { .. }
+            | Self::SetLayout { .. }
             | Self::Forget { .. }
-            | Self::Found { .. }
-            | Self::Place { .. }
+            | Self::CreateShards { .. }
+            | Self::AssignMembers { .. }
             | Self::Promote { .. }
-            | Self::Sync { .. }
-            | Self::Grow { .. }
-            | Self::Shrink { .. }
-            | Self::Give { .. }
-            | Self::Hand { .. } => 1,
+            | Self::UpdateInSync { .. }
+            | Self::AddShards { .. }
+            | Self::RemoveShard { .. }
+            | Self::StartMigration { .. }
+            | Self::FinishMigration { .. } => 1,
         }
     }
 }
 
-impl Map {
+impl ClusterMap {
     /// Applies a command. Returns whether it was accepted.
     pub fn apply(&mut self, command: Command) -> bool {
         let changed = self.change(command).is_some();
@@ -160,9 +162,12 @@ impl Map {
 
     fn change(&mut self, command: Command) -> Option<()> {
         match command {
-            Command::Reign { ruler, token } => {
-                self.reign += 1;
-                self.ruler = Some(Ruler { id: ruler, token });
+            Command::Activate { controller, token } => {
+                self.controller_epoch += 1;
+                self.controller = Some(ActiveController {
+                    id: controller,
+                    token,
+                });
             }
             Command::Register {
                 id,
@@ -176,26 +181,36 @@ impl Map {
                 let incarnation = id.incarnation;
                 let member = Member {
                     incarnation,
-                    contact,
+                    endpoint: contact,
                 };
                 self.nodes.insert(id.name, member);
             }
-            Command::Want { reign, layout } => {
-                let map = self.ruled_by(reign)?;
-                let late = layout.generation < map.layout.generation && !planted!(OlderLayoutTaken);
+            Command::SetLayout {
+                controller_epoch,
+                layout,
+            } => {
+                let map = self.fenced_by(controller_epoch)?;
+                let late =
+                    layout.generation < map.layout.generation && !planted!(AcceptsOlderLayout);
                 if late || layout == map.layout || layout.shards == 0 {
                     return None;
                 }
                 map.layout = layout;
             }
-            Command::Forget { reign, name } => {
-                self.ruled_by(reign)?.nodes.remove(&name)?;
+            Command::Forget {
+                controller_epoch,
+                name,
+            } => {
+                self.fenced_by(controller_epoch)?.nodes.remove(&name)?;
                 for shard in &mut self.shards {
                     shard.members.remove(&name);
                 }
             }
-            Command::Found { reign, shards } => {
-                if !self.ruled_by(reign)?.shards.is_empty() {
+            Command::CreateShards {
+                controller_epoch,
+                shards,
+            } => {
+                if !self.fenced_by(controller_epoch)?.shards.is_empty() {
                     return None;
                 }
                 let shard = |slots| Shard {
@@ -204,25 +219,30 @@ impl Map {
                 };
                 self.shards = shards.into_iter().map(shard).collect();
             }
-            Command::Place {
-                reign,
+            Command::AssignMembers {
+                controller_epoch,
                 shard,
                 members,
-            } => self.ruled_by(reign)?.shard_mut(shard)?.members = members,
+            } => self.fenced_by(controller_epoch)?.shard_mut(shard)?.members = members,
             Command::Promote {
-                reign,
+                controller_epoch,
                 shard,
                 epoch,
                 to,
-            } => self.ruled_by(reign)?.promote(shard, epoch, to)?,
-            Command::Sync {
+            } => self
+                .fenced_by(controller_epoch)?
+                .promote(shard, epoch, to)?,
+            Command::UpdateInSync {
                 shard,
                 epoch,
                 revision,
                 in_sync,
-            } => self.sync(shard, epoch, revision, in_sync)?,
-            Command::Grow { reign, shards } => {
-                let map = self.ruled_by(reign)?;
+            } => self.update_in_sync(shard, epoch, revision, in_sync)?,
+            Command::AddShards {
+                controller_epoch,
+                shards,
+            } => {
+                let map = self.fenced_by(controller_epoch)?;
                 let more = map.shards.len()..shards as usize;
                 // A shard with this number may have existed before. Start above all its epochs.
                 let epoch = map.version;
@@ -232,103 +252,117 @@ impl Map {
                 };
                 map.shards.extend(more.map(shard));
             }
-            Command::Shrink { reign } => {
-                let places = &mut self.ruled_by(reign)?.shards;
-                let rests = places.iter().any(|place| place.gives.is_some());
-                places.pop_if(|last| last.slots.is_empty() && !rests)?;
+            Command::RemoveShard { controller_epoch } => {
+                let states = &mut self.fenced_by(controller_epoch)?.shards;
+                let is_migrating = states.iter().any(|state| state.migration.is_some());
+                states.pop_if(|last| last.slots.is_empty() && !is_migrating)?;
             }
-            Command::Give {
-                reign,
+            Command::StartMigration {
+                controller_epoch,
                 shard,
                 to,
                 slots,
-            } => self.ruled_by(reign)?.give(shard, to, slots)?,
-            Command::Hand {
+            } => self
+                .fenced_by(controller_epoch)?
+                .start_migration(shard, to, slots)?,
+            Command::FinishMigration {
                 shard,
                 epoch,
-                gift,
+                migration,
                 to_epoch,
-            } => self.hand(shard, epoch, gift, to_epoch)?,
+            } => self.finish_migration(shard, epoch, migration, to_epoch)?,
         }
         Some(())
     }
 
-    fn ruled_by(&mut self, reign: u64) -> Option<&mut Self> {
-        (reign == self.reign || planted!(AnyReignDecides)).then_some(self)
+    fn fenced_by(&mut self, controller_epoch: u64) -> Option<&mut Self> {
+        (controller_epoch == self.controller_epoch || planted!(NoControllerFencing)).then_some(self)
     }
 
     fn shard_mut(&mut self, shard: u32) -> Option<&mut Shard> {
         self.shards.get_mut(shard as usize)
     }
 
-    fn promote(&mut self, shard: u32, epoch: u64, to: Id) -> Option<()> {
-        let place = self.shard(shard).filter(|place| place.epoch == epoch)?;
-        let heir = place.has_in_sync(&to) || planted!(PromotesAnybody);
-        let empties = !heir && self.is_lost(place);
-        if !self.knows(&to) || !(heir || empties) {
+    fn promote(&mut self, shard: u32, epoch: u64, to: ProcessId) -> Option<()> {
+        let state = self.shard(shard).filter(|state| state.epoch == epoch)?;
+        let is_candidate = state.has_in_sync(&to) || planted!(PromotesOutOfSyncReplica);
+        let empties = !is_candidate && self.is_lost(state);
+        if !self.is_registered(&to) || !(is_candidate || empties) {
             return None;
         }
-        let place = self.shard_mut(shard)?;
+        let state = self.shard_mut(shard)?;
         if empties {
-            place.emptied = epoch + 1;
-            place.in_sync.clear();
-        } else if let Some(old) = place.primary.take_if(|old| *old != to) {
-            place.in_sync.remove(&old.name);
+            state.emptied_epoch = epoch + 1;
+            state.in_sync.clear();
+        } else if let Some(old) = state.primary.take_if(|old| *old != to) {
+            state.in_sync.remove(&old.name);
         }
-        place.in_sync.insert(to.name.clone(), to.incarnation);
-        place.primary = Some(to);
-        place.epoch += 1;
-        place.revision += 1;
+        state.in_sync.insert(to.name.clone(), to.incarnation);
+        state.primary = Some(to);
+        state.epoch += 1;
+        state.revision += 1;
         Some(())
     }
 
-    fn sync(
+    fn update_in_sync(
         &mut self,
         shard: u32,
         epoch: u64,
         revision: u64,
         in_sync: BTreeMap<Name, u64>,
     ) -> Option<()> {
-        let place = self.shard(shard)?;
-        let current = place.epoch == epoch && place.revision == revision;
-        let primary = place.primary.as_ref()?;
+        let state = self.shard(shard)?;
+        let current = state.epoch == epoch && state.revision == revision;
+        let primary = state.primary.as_ref()?;
         let has_primary = in_sync.get(&primary.name) == Some(&primary.incarnation);
         // Writes would wait for a process that has died in the meantime.
         let alive = in_sync.iter().all(|(name, incarnation)| {
-            let same = place.in_sync.get(name) == Some(incarnation);
+            let same = state.in_sync.get(name) == Some(incarnation);
             let is_alive = self.nodes.get(name).map(|it| it.incarnation) == Some(*incarnation);
             // A node that was unassigned in the meantime does not join either.
-            same || is_alive && place.members.contains(name)
+            same || is_alive && state.members.contains(name)
         });
         if !current || !has_primary || !alive {
             return None;
         }
-        let place = self.shard_mut(shard)?;
-        place.in_sync = in_sync;
-        place.revision += 1;
+        let state = self.shard_mut(shard)?;
+        state.in_sync = in_sync;
+        state.revision += 1;
         Some(())
     }
 
-    fn give(&mut self, shard: u32, to: u32, slots: Slots) -> Option<()> {
+    fn start_migration(&mut self, shard: u32, to: u32, slots: Slots) -> Option<()> {
         self.shard(to).filter(|_| to != shard)?;
         let number = self.version;
-        let place = self.shard_mut(shard)?;
-        let has = slots.iter().all(|slot| place.slots.contains(slot));
-        if place.gives.is_some() || !has {
+        let state = self.shard_mut(shard)?;
+        let has = slots.iter().all(|slot| state.slots.contains(slot));
+        if state.migration.is_some() || !has {
             return None;
         }
-        place.gives = Some(Gift { number, to, slots });
+        state.migration = Some(SlotMigration {
+            id: number,
+            to,
+            slots,
+        });
         Some(())
     }
 
-    fn hand(&mut self, shard: u32, epoch: u64, gift: u64, to_epoch: u64) -> Option<()> {
-        let place = self.shard(shard).filter(|place| place.epoch == epoch)?;
-        let given = place.gives.as_ref();
-        let to = given.filter(|given| given.number == gift)?.to;
-        self.shard(to).filter(|taker| taker.epoch == to_epoch)?;
-        let place = self.shard_mut(shard)?;
-        let slots = place.gives.take()?.slots;
-        slots.iter().for_each(|slot| place.slots.remove(slot));
+    fn finish_migration(
+        &mut self,
+        shard: u32,
+        epoch: u64,
+        migration: u64,
+        to_epoch: u64,
+    ) -> Option<()> {
+        let state = self.shard(shard).filter(|state| state.epoch == epoch)?;
+        let current_migration = state.migration.as_ref();
+        let to = current_migration
+            .filter(|current_migration| current_migration.id == migration)?
+            .to;
+        self.shard(to).filter(|target| target.epoch == to_epoch)?;
+        let state = self.shard_mut(shard)?;
+        let slots = state.migration.take()?.slots;
+        slots.iter().for_each(|slot| state.slots.remove(slot));
         self.shard_mut(to)?.slots.extend(slots.iter());
         Some(())
     }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Id, Map, Name, Shard};
+use super::{ClusterMap, Name, ProcessId, Shard};
 use crate::cluster::wire::wire;
 use crate::planted::planted;
 use crate::slot::SLOTS;
@@ -22,7 +22,7 @@ wire!(struct Layout { generation, shards, replicas });
 
 impl Layout {
     /// Nodes per shard.
-    pub(in crate::cluster) fn each(&self) -> usize {
+    pub(in crate::cluster) fn shard_size(&self) -> usize {
         1 + self.replicas as usize
     }
 
@@ -42,61 +42,62 @@ pub(in crate::cluster) fn ordinal(name: &Name) -> Option<u32> {
     name.rsplit_once('-')?.1.parse().ok()
 }
 
-impl Map {
+impl ClusterMap {
     /// A full set of in-sync members that the layout keeps, preferring the primary. The other members can then be removed.
     /// `None` while there are too few.
-    pub(in crate::cluster) fn enough(&self, place: &Shard) -> Option<BTreeSet<Name>> {
+    pub(in crate::cluster) fn final_members(&self, state: &Shard) -> Option<BTreeSet<Name>> {
         // A primary may have been unassigned during its promotion.
         let belongs =
-            |id: &Id| place.members.contains(&id.name) || place.primary.as_ref() == Some(id);
-        let shall = |id: &Id| self.layout.keeps(&id.name) && belongs(id);
-        let mut able: Vec<Id> = self.heirs(place).filter(shall).collect();
-        able.sort_by_key(|id| place.primary.as_ref() != Some(id));
-        let each = self.layout.each();
-        let enough = able.into_iter().take(each).map(|id| id.name);
+            |id: &ProcessId| state.members.contains(&id.name) || state.primary.as_ref() == Some(id);
+        let is_kept = |id: &ProcessId| self.layout.keeps(&id.name) && belongs(id);
+        let mut candidates: Vec<ProcessId> =
+            self.failover_candidates(state).filter(is_kept).collect();
+        candidates.sort_by_key(|id| state.primary.as_ref() != Some(id));
+        let shard_size = self.layout.shard_size();
+        let enough = candidates.into_iter().take(shard_size).map(|id| id.name);
         let enough: BTreeSet<Name> = enough.collect();
-        (enough.len() == each).then_some(enough)
+        (enough.len() == shard_size).then_some(enough)
     }
 
     /// Whether every shard has all its members.
-    pub fn lacks_nobody(&self) -> bool {
-        let each = self.layout.each();
+    pub fn has_all_members(&self) -> bool {
+        let shard_size = self.layout.shard_size();
         let mut shards = self.shards.iter();
-        !self.shards.is_empty() && shards.all(|place| place.members.len() >= each)
+        !self.shards.is_empty() && shards.all(|state| state.members.len() >= shard_size)
     }
 
     /// The target slot count of each shard. The remainder goes to the shards that have most slots now.
-    pub(in crate::cluster) fn shares(&self) -> Vec<usize> {
+    pub(in crate::cluster) fn target_slot_counts(&self) -> Vec<usize> {
         let wanted = self.layout.shards as usize;
-        let sizes: Vec<usize> = self.shards.iter().map(|place| place.slots.len()).collect();
+        let sizes: Vec<usize> = self.shards.iter().map(|state| state.slots.len()).collect();
         let mut shares = vec![0; sizes.len().max(wanted)];
-        let Some(least) = usize::from(SLOTS).checked_div(wanted) else {
+        let Some(base) = usize::from(SLOTS).checked_div(wanted) else {
             return shares;
         };
-        let rest = usize::from(SLOTS) - least * wanted;
+        let rest = usize::from(SLOTS) - base * wanted;
         let mut order: Vec<usize> = (0..wanted).collect();
         order.sort_by_key(|at| (usize::MAX - sizes.get(*at).unwrap_or(&0), *at));
-        for (place, at) in order.into_iter().enumerate() {
-            shares[at] = least + usize::from(place < rest);
+        for (state, at) in order.into_iter().enumerate() {
+            shares[at] = base + usize::from(state < rest);
         }
         shares
     }
 
     /// The number of slots that still have to migrate.
-    pub fn misplaced(&self) -> usize {
-        let sizes = self.shards.iter().map(|place| place.slots.len());
-        let beyond = sizes.zip(self.shares());
+    pub fn misplaced_slots(&self) -> usize {
+        let sizes = self.shards.iter().map(|state| state.slots.len());
+        let beyond = sizes.zip(self.target_slot_counts());
         beyond.map(|(size, share)| size.saturating_sub(share)).sum()
     }
 
     /// The number of nodes that must keep running: one more than the highest ordinal in use.
-    pub fn needed(&self) -> u32 {
-        if planted!(NodesGoBeforeTheirKeys) {
+    pub fn needed_nodes(&self) -> u32 {
+        if planted!(ScalesInBeforeMigration) {
             return self.layout.nodes();
         }
-        let holders = self.shards.iter().flat_map(|place| {
-            let primary = place.primary.iter().map(|id| &id.name);
-            primary.chain(&place.members).chain(place.in_sync.keys())
+        let holders = self.shards.iter().flat_map(|state| {
+            let primary = state.primary.iter().map(|id| &id.name);
+            primary.chain(&state.members).chain(state.in_sync.keys())
         });
         let ordinals = holders.filter_map(ordinal);
         ordinals.max().map_or(0, |highest| highest + 1)
@@ -104,33 +105,33 @@ impl Map {
 
     /// Whether slots and members match the layout. A member that is temporarily out of sync still counts.
     pub fn is_settled(&self) -> bool {
-        let (layout, each) = (&self.layout, self.layout.each());
-        let is_staffed = |place: &Shard| {
-            let mut members = place.members.iter();
-            place.members.len() == each && members.all(|name| layout.keeps(name))
+        let (layout, shard_size) = (&self.layout, self.layout.shard_size());
+        let has_final_members = |state: &Shard| {
+            let mut members = state.members.iter();
+            state.members.len() == shard_size && members.all(|name| layout.keeps(name))
         };
         self.shards.len() == layout.shards as usize
-            && self.misplaced() == 0
-            && self.shards.iter().all(is_staffed)
+            && self.misplaced_slots() == 0
+            && self.shards.iter().all(has_final_members)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::map::{Contact, Member};
+    use crate::cluster::map::{Endpoint, Member};
     use crate::slot::Slots;
 
     /// One shard of these nodes, of which the first is the primary and all are in sync.
-    fn of(names: &[&str], layout: Layout) -> Map {
+    fn of(names: &[&str], layout: Layout) -> ClusterMap {
         let names: Vec<Name> = names.iter().map(|name| (*name).into()).collect();
         let member = Member {
             incarnation: 1,
-            contact: Contact::default(),
+            endpoint: Endpoint::default(),
         };
         let shard = Shard {
             slots: Slots::all(),
-            primary: Some(Id {
+            primary: Some(ProcessId {
                 name: names[0].clone(),
                 incarnation: 1,
             }),
@@ -138,19 +139,19 @@ mod tests {
             in_sync: names.iter().map(|name| (name.clone(), 1)).collect(),
             ..Shard::default()
         };
-        Map {
+        ClusterMap {
             layout,
             nodes: names
                 .into_iter()
                 .map(|name| (name, member.clone()))
                 .collect(),
             shards: vec![shard],
-            ..Map::default()
+            ..ClusterMap::default()
         }
     }
 
     #[test]
-    fn a_node_may_go_when_enough_others_hold_what_it_has() {
+    fn a_node_is_released_once_enough_others_are_in_sync() {
         let layout = Layout {
             generation: 1,
             shards: 1,
@@ -158,20 +159,20 @@ mod tests {
         };
         let mut map = of(&["n-2", "n-0", "n-1"], layout);
         assert_eq!(
-            map.enough(&map.shards[0]),
+            map.final_members(&map.shards[0]),
             Some(["n-0".into(), "n-1".into()].into())
         );
-        assert_eq!((map.needed(), map.is_settled()), (3, false));
+        assert_eq!((map.needed_nodes(), map.is_settled()), (3, false));
         map.shards[0].in_sync.remove("n-1");
-        assert_eq!(map.enough(&map.shards[0]), None);
+        assert_eq!(map.final_members(&map.shards[0]), None);
         map.shards[0].members.remove("n-2");
         map.shards[0].in_sync.remove("n-2");
-        assert_eq!(map.needed(), 3, "it is the primary still");
-        map.shards[0].primary = Some(Id {
+        assert_eq!(map.needed_nodes(), 3, "it is the primary still");
+        map.shards[0].primary = Some(ProcessId {
             name: "n-0".into(),
             incarnation: 1,
         });
-        assert_eq!((map.needed(), map.is_settled()), (2, true));
+        assert_eq!((map.needed_nodes(), map.is_settled()), (2, true));
     }
 
     #[test]
@@ -182,7 +183,10 @@ mod tests {
             replicas: 0,
         };
         let map = of(&["n-1", "n-0"], layout);
-        assert_eq!(map.enough(&map.shards[0]), Some(["n-1".into()].into()));
-        assert_eq!(map.misplaced(), usize::from(SLOTS) / 2);
+        assert_eq!(
+            map.final_members(&map.shards[0]),
+            Some(["n-1".into()].into())
+        );
+        assert_eq!(map.misplaced_slots(), usize::from(SLOTS) / 2);
     }
 }

@@ -4,23 +4,23 @@ use bytes::Bytes;
 use quorate_group_core::{GroupId, StateMachine, Txn, machine_prefix, undecodable};
 use quorate_store::{Read, StateError};
 
-use super::{Command, Map};
+use super::{ClusterMap, Command};
 use crate::cluster::wire::{decode, encode};
 
 const MAP: &[u8] = b"map";
 
 /// Applies batches of commands to the map. The response is the resulting map version.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Machine;
+pub struct MapStateMachine;
 
-impl Machine {
+impl MapStateMachine {
     /// Encodes a batch. Each command is accepted or rejected independently.
     pub fn encode(commands: Vec<Command>) -> Bytes {
         encode(&commands)
     }
 
     /// Applies an encoded batch and returns the response. An undecodable batch is an error and changes nothing.
-    pub fn run(map: &mut Map, commands: Bytes) -> Result<Bytes, StateError> {
+    pub fn run(map: &mut ClusterMap, commands: Bytes) -> Result<Bytes, StateError> {
         for command in decode_batch(commands)? {
             map.apply(command);
         }
@@ -28,20 +28,20 @@ impl Machine {
     }
 
     /// The map version in a response.
-    pub fn version(answer: &[u8]) -> u64 {
-        answer.try_into().map_or(0, u64::from_be_bytes)
+    pub fn version(response: &[u8]) -> u64 {
+        response.try_into().map_or(0, u64::from_be_bytes)
     }
 }
 
-impl StateMachine for Machine {
+impl StateMachine for MapStateMachine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         let mut map = stored(txn.get(MAP)?)?;
         let before = map.version;
-        let answer = Machine::run(&mut map, command)?;
+        let response = MapStateMachine::run(&mut map, command)?;
         if map.version != before {
             txn.put(MAP, encode(&map));
         }
-        Ok(answer)
+        Ok(response)
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
@@ -54,13 +54,13 @@ fn decode_batch(bytes: Bytes) -> Result<Vec<Command>, StateError> {
     decode(bytes).map_err(|why| undecodable("the command", why))
 }
 
-fn stored(bytes: Option<Bytes>) -> Result<Map, StateError> {
-    let map = bytes.map_or(Ok(Map::default()), decode);
+fn stored(bytes: Option<Bytes>) -> Result<ClusterMap, StateError> {
+    let map = bytes.map_or(Ok(ClusterMap::default()), decode);
     map.map_err(|why| undecodable("the stored slot map", why))
 }
 
 /// Reads the map from a group's stored state.
-pub fn read_map(read: &dyn Read, group: GroupId) -> Result<Map, StateError> {
+pub fn read_map(read: &dyn Read, group: GroupId) -> Result<ClusterMap, StateError> {
     stored(read.get(&[&machine_prefix(group)[..], MAP].concat())?)
 }
 
@@ -69,15 +69,18 @@ mod tests {
     use quorate_group_core::conformance::{assert_stops_at_command, assert_stops_at_state};
     use quorate_group_core::{FIRST_LEVEL, Refused, check_command};
 
-    use super::super::Id;
+    use super::super::ProcessId;
     use super::*;
 
     fn known() -> Bytes {
-        let ruler = Id {
+        let controller = ProcessId {
             name: "a".into(),
             incarnation: 1,
         };
-        Machine::encode(vec![Command::Reign { ruler, token: 1 }])
+        MapStateMachine::encode(vec![Command::Activate {
+            controller,
+            token: 1,
+        }])
     }
 
     #[test]
@@ -87,14 +90,14 @@ mod tests {
         let unknown_second_command = [&[1, 2][..], &known[2..], &[99]].concat();
         let trailing_field = [&known[..], &[0]].concat();
         for unknown in [newer_format, unknown_second_command, trailing_field, vec![]] {
-            assert_stops_at_command(&Machine, &known, &unknown.into());
+            assert_stops_at_command(&MapStateMachine, &known, &unknown.into());
         }
     }
 
     #[test]
     fn an_undecodable_map_stops_the_machine() {
-        let newer = [&encode(&Map::default())[..], &[0]].concat();
-        assert_stops_at_state(&Machine, &known(), MAP, newer.into());
+        let newer = [&encode(&ClusterMap::default())[..], &[0]].concat();
+        assert_stops_at_state(&MapStateMachine, &known(), MAP, newer.into());
     }
 
     #[test]
@@ -103,7 +106,10 @@ mod tests {
             needed: 1,
             level: 0,
         };
-        assert_eq!(check_command(&Machine, &known(), 0), Err(refused));
-        assert_eq!(check_command(&Machine, &known(), FIRST_LEVEL), Ok(1));
+        assert_eq!(check_command(&MapStateMachine, &known(), 0), Err(refused));
+        assert_eq!(
+            check_command(&MapStateMachine, &known(), FIRST_LEVEL),
+            Ok(1)
+        );
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub use apply::Command;
 pub use layout::Layout;
 pub(super) use layout::ordinal;
-pub use machine::{Machine, read_map};
+pub use machine::{MapStateMachine, read_map};
 
 use super::wire::wire;
 use crate::planted::planted;
@@ -24,15 +24,15 @@ pub type Name = Arc<str>;
 
 /// Identifies one process. A restarted pod has lost its data, and has a new incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Id {
+pub struct ProcessId {
     /// The pod's name.
     pub name: Name,
     /// Chosen randomly at startup and never persisted.
     pub incarnation: u64,
 }
-wire!(struct Id { name, incarnation });
+wire!(struct ProcessId { name, incarnation });
 
-impl Id {
+impl ProcessId {
     /// Converts an entry of an in-sync set.
     pub(super) fn of((name, incarnation): (&Name, &u64)) -> Self {
         Self {
@@ -42,7 +42,7 @@ impl Id {
     }
 }
 
-impl fmt::Display for Id {
+impl fmt::Display for ProcessId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}#{:04x}", self.name, self.incarnation as u16)
     }
@@ -50,7 +50,7 @@ impl fmt::Display for Id {
 
 /// The address of a node for clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Contact {
+pub struct Endpoint {
     /// Its host name.
     pub host: String,
     /// The RESP port.
@@ -60,7 +60,7 @@ pub struct Contact {
     /// The zone; empty if unknown.
     pub zone: String,
 }
-wire!(struct Contact { host, client, http, zone });
+wire!(struct Endpoint { host, client, http, zone });
 
 /// A registered node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,21 +68,21 @@ pub struct Member {
     /// The process that has the name now.
     pub incarnation: u64,
     /// The address for clients.
-    pub contact: Contact,
+    pub endpoint: Endpoint,
 }
-wire!(struct Member { incarnation, contact });
+wire!(struct Member { incarnation, endpoint });
 
 /// A slot migration in progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gift {
+pub struct SlotMigration {
     /// A unique id, so that messages about an earlier migration are not mistaken for this one.
-    pub number: u64,
+    pub id: u64,
     /// The target shard.
     pub to: u32,
     /// The slots. The source owns them until the migration is committed.
     pub slots: Slots,
 }
-wire!(struct Gift { number, to, slots });
+wire!(struct SlotMigration { id, to, slots });
 
 /// A set of slots with its primary and replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -94,44 +94,44 @@ pub struct Shard {
     /// Increases with every change of `in_sync`.
     pub revision: u64,
     /// The primary. It accepts writes while it has a lease.
-    pub primary: Option<Id>,
+    pub primary: Option<ProcessId>,
     /// The assigned nodes, including the primary.
     pub members: BTreeSet<Name>,
     /// The processes that have all acknowledged writes, including the primary.
     pub in_sync: BTreeMap<Name, u64>,
     /// The latest epoch that started with an empty keyspace.
-    pub emptied: u64,
+    pub emptied_epoch: u64,
     /// The outgoing slot migration.
-    pub gives: Option<Gift>,
+    pub migration: Option<SlotMigration>,
 }
-wire!(struct Shard { slots, epoch, revision, primary, members, in_sync, emptied, gives });
+wire!(struct Shard { slots, epoch, revision, primary, members, in_sync, emptied_epoch, migration });
 
 impl Shard {
     /// Whether this process is in the in-sync set.
-    pub fn has_in_sync(&self, id: &Id) -> bool {
+    pub fn has_in_sync(&self, id: &ProcessId) -> bool {
         self.in_sync.get(&id.name) == Some(&id.incarnation)
     }
 }
 
 /// The controller whose decisions the map accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ruler {
+pub struct ActiveController {
     /// The process.
-    pub id: Id,
+    pub id: ProcessId,
     /// Identifies the controller's attempt to become active.
     pub token: u64,
 }
-wire!(struct Ruler { id, token });
+wire!(struct ActiveController { id, token });
 
 /// The cluster map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Map {
+pub struct ClusterMap {
     /// Increases with every change.
     pub version: u64,
     /// Increases with every activation of a controller.
-    pub reign: u64,
+    pub controller_epoch: u64,
     /// The active controller. Decisions of others are rejected.
-    pub ruler: Option<Ruler>,
+    pub controller: Option<ActiveController>,
     /// The desired layout.
     pub layout: Layout,
     /// The registered nodes.
@@ -139,7 +139,7 @@ pub struct Map {
     /// The shards, by number.
     pub shards: Vec<Shard>,
 }
-wire!(struct Map { version, reign, ruler, layout, nodes, shards });
+wire!(struct ClusterMap { version, controller_epoch, controller, layout, nodes, shards });
 
 /// The role of a process in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -165,7 +165,7 @@ pub enum Role {
 
 impl Role {
     /// Its shard's number.
-    pub fn number(self) -> Option<u32> {
+    pub fn shard_number(self) -> Option<u32> {
         match self {
             Role::Idle => None,
             Role::Primary { shard, .. } | Role::Replica { shard, .. } => Some(shard),
@@ -173,30 +173,31 @@ impl Role {
     }
 
     /// Its shard.
-    pub fn shard(self, map: &Map) -> Option<&Shard> {
-        map.shard(self.number()?)
+    pub fn shard(self, map: &ClusterMap) -> Option<&Shard> {
+        map.shard(self.shard_number()?)
     }
 }
 
-impl Map {
+impl ClusterMap {
     /// Whether this process is the registered incarnation of its name.
-    pub fn knows(&self, id: &Id) -> bool {
+    pub fn is_registered(&self, id: &ProcessId) -> bool {
         let member = self.nodes.get(&id.name);
         member.is_some_and(|member| member.incarnation == id.incarnation)
     }
 
     /// The role of a process.
-    pub fn role(&self, id: &Id) -> Role {
+    pub fn role(&self, id: &ProcessId) -> Role {
         let mut replica = Role::Idle;
-        for (shard, place) in (0..).zip(&self.shards) {
-            let epoch = place.epoch;
-            let primary = place.primary.as_ref();
-            let by_name = planted!(NameIsEnough) && primary.map(|it| &it.name) == Some(&id.name);
+        for (shard, state) in (0..).zip(&self.shards) {
+            let epoch = state.epoch;
+            let primary = state.primary.as_ref();
+            let by_name =
+                planted!(IgnoresIncarnation) && primary.map(|it| &it.name) == Some(&id.name);
             if primary == Some(id) || by_name {
                 return Role::Primary { shard, epoch };
             }
-            let belongs = self.knows(id) && place.members.contains(&id.name);
-            if belongs || place.has_in_sync(id) {
+            let belongs = self.is_registered(id) && state.members.contains(&id.name);
+            if belongs || state.has_in_sync(id) {
                 replica = Role::Replica { shard, epoch };
             }
         }
@@ -209,16 +210,19 @@ impl Map {
     }
 
     /// The processes that can be promoted without losing acknowledged writes.
-    pub fn heirs<'a>(&'a self, shard: &'a Shard) -> impl Iterator<Item = Id> + 'a {
+    pub fn failover_candidates<'a>(
+        &'a self,
+        shard: &'a Shard,
+    ) -> impl Iterator<Item = ProcessId> + 'a {
         shard
             .in_sync
             .iter()
-            .map(Id::of)
-            .filter(move |id| self.knows(id))
+            .map(ProcessId::of)
+            .filter(move |id| self.is_registered(id))
     }
 
     /// Whether all in-sync processes have lost their data, so that the shard may restart empty.
     pub fn is_lost(&self, shard: &Shard) -> bool {
-        self.heirs(shard).next().is_none()
+        self.failover_candidates(shard).next().is_none()
     }
 }

@@ -3,24 +3,24 @@
 use super::*;
 use crate::cluster::wire::{decode, encode};
 
-fn id(name: &str, incarnation: u64) -> Id {
-    Id {
+fn id(name: &str, incarnation: u64) -> ProcessId {
+    ProcessId {
         name: name.into(),
         incarnation,
     }
 }
 
-fn register(id: Id, replaces: Option<u64>) -> Command {
+fn register(id: ProcessId, replaces: Option<u64>) -> Command {
     Command::Register {
         id,
         replaces,
-        contact: Contact::default(),
+        contact: Endpoint::default(),
     }
 }
 
-fn promote(epoch: u64, to: Id) -> Command {
+fn promote(epoch: u64, to: ProcessId) -> Command {
     Command::Promote {
-        reign: 1,
+        controller_epoch: 1,
         shard: 0,
         epoch,
         to,
@@ -31,7 +31,7 @@ fn sync(epoch: u64, revision: u64, in_sync: &[(&str, u64)]) -> Command {
     let in_sync = in_sync
         .iter()
         .map(|(name, incarnation)| ((*name).into(), *incarnation));
-    Command::Sync {
+    Command::UpdateInSync {
         shard: 0,
         epoch,
         revision,
@@ -40,17 +40,20 @@ fn sync(epoch: u64, revision: u64, in_sync: &[(&str, u64)]) -> Command {
 }
 
 /// One shard of a, b and c, of which a is the primary of epoch 1.
-fn founded() -> Map {
-    let mut map = Map::default();
-    let ruler = id("a", 1);
-    let mut commands = vec![Command::Reign { ruler, token: 1 }];
+fn one_shard() -> ClusterMap {
+    let mut map = ClusterMap::default();
+    let controller = id("a", 1);
+    let mut commands = vec![Command::Activate {
+        controller,
+        token: 1,
+    }];
     commands.extend(["a", "b", "c"].map(|name| register(id(name, 1), None)));
-    commands.push(Command::Found {
-        reign: 1,
+    commands.push(Command::CreateShards {
+        controller_epoch: 1,
         shards: vec![Slots::all()],
     });
-    commands.push(Command::Place {
-        reign: 1,
+    commands.push(Command::AssignMembers {
+        controller_epoch: 1,
         shard: 0,
         members: ["a".into(), "b".into(), "c".into()].into(),
     });
@@ -62,18 +65,18 @@ fn founded() -> Map {
 }
 
 #[test]
-fn a_name_goes_over_from_the_process_that_had_it() {
-    let mut map = founded();
+fn registration_must_name_the_replaced_incarnation() {
+    let mut map = one_shard();
     assert!(!map.apply(register(id("b", 2), None)));
     assert!(map.apply(register(id("b", 2), Some(1))));
     // A late command of the dead process.
     assert!(!map.apply(register(id("b", 1), None)));
-    assert!(map.knows(&id("b", 2)) && !map.knows(&id("b", 1)));
+    assert!(map.is_registered(&id("b", 2)) && !map.is_registered(&id("b", 1)));
 }
 
 #[test]
-fn only_who_holds_everything_is_promoted() {
-    let mut map = founded();
+fn only_an_in_sync_replica_is_promoted() {
+    let mut map = one_shard();
     assert!(!map.apply(promote(1, id("b", 1))));
     assert!(!map.apply(sync(1, 1, &[("b", 1)])), "without the primary");
     assert!(
@@ -85,9 +88,9 @@ fn only_who_holds_everything_is_promoted() {
     assert!(!map.apply(promote(1, id("c", 1))));
     assert!(!map.apply(promote(0, id("b", 1))), "an old epoch");
     assert!(map.apply(promote(1, id("b", 1))));
-    let place = &map.shards[0];
-    assert_eq!((place.epoch, place.emptied), (2, 1));
-    assert_eq!(place.in_sync, [("b".into(), 1)].into());
+    let state = &map.shards[0];
+    assert_eq!((state.epoch, state.emptied_epoch), (2, 1));
+    assert_eq!(state.in_sync, [("b".into(), 1)].into());
     assert_eq!(map.role(&id("b", 1)), Role::Primary { shard: 0, epoch: 2 });
     assert_eq!(map.role(&id("a", 1)), Role::Replica { shard: 0, epoch: 2 });
     assert_eq!(map.role(&id("b", 2)), Role::Idle);
@@ -95,15 +98,15 @@ fn only_who_holds_everything_is_promoted() {
 
 #[test]
 fn a_shard_starts_empty_only_when_its_memory_is_lost() {
-    let mut map = founded();
+    let mut map = one_shard();
     assert!(map.apply(sync(1, 1, &[("a", 1), ("b", 1)])));
     assert!(map.apply(register(id("a", 2), Some(1))));
     assert!(!map.apply(promote(1, id("a", 2))), "b holds everything");
     assert!(map.apply(register(id("b", 2), Some(1))));
     assert!(map.apply(promote(1, id("a", 2))));
-    assert_eq!(map.shards[0].emptied, 2);
+    assert_eq!(map.shards[0].emptied_epoch, 2);
     let forget = Command::Forget {
-        reign: 1,
+        controller_epoch: 1,
         name: "a".into(),
     };
     assert!(map.apply(forget));
@@ -111,58 +114,64 @@ fn a_shard_starts_empty_only_when_its_memory_is_lost() {
 }
 
 #[test]
-fn an_earlier_reign_decides_nothing() {
-    let mut map = founded();
-    let ruler = id("b", 1);
-    assert!(map.apply(Command::Reign { ruler, token: 7 }));
+fn an_old_controller_epoch_is_fenced() {
+    let mut map = one_shard();
+    let controller = id("b", 1);
+    assert!(map.apply(Command::Activate {
+        controller,
+        token: 7
+    }));
     assert!(map.apply(register(id("a", 2), Some(1))));
     assert!(!map.apply(promote(1, id("a", 2))));
 }
 
 #[test]
-fn slots_change_hands_once() {
-    let mut map = founded();
-    let grow = Command::Grow {
-        reign: 1,
+fn a_slot_migration_commits_once() {
+    let mut map = one_shard();
+    let grow = Command::AddShards {
+        controller_epoch: 1,
         shards: 2,
     };
     assert!(map.apply(grow));
     let epoch = map.shards[1].epoch;
     let appoint = Command::Promote {
-        reign: 1,
+        controller_epoch: 1,
         shard: 1,
         epoch,
         to: id("b", 1),
     };
     assert!(epoch > 0 && map.apply(appoint));
-    let give = |slots: std::ops::Range<u16>| Command::Give {
-        reign: 1,
+    let start = |slots: std::ops::Range<u16>| Command::StartMigration {
+        controller_epoch: 1,
         shard: 0,
         to: 1,
         slots: slots.collect(),
     };
-    let hand = |map: &Map, to_epoch| Command::Hand {
+    let finish = |map: &ClusterMap, to_epoch| Command::FinishMigration {
         shard: 0,
         epoch: 1,
-        gift: map.shards[0].gives.as_ref().unwrap().number,
+        migration: map.shards[0].migration.as_ref().unwrap().id,
         to_epoch,
     };
-    assert!(map.apply(give(0..10)));
-    let first = hand(&map, epoch + 1);
+    assert!(map.apply(start(0..10)));
+    let first = finish(&map, epoch + 1);
     assert!(
-        !map.apply(hand(&map, epoch)),
+        !map.apply(finish(&map, epoch)),
         "to a primary that did not import them"
     );
     assert!(map.apply(first.clone()));
     assert_eq!(map.shards[1].slots, (0..10).collect());
-    assert!(map.apply(give(10..20)));
-    assert!(!map.apply(first), "a late command of the previous migration");
-    assert!(map.apply(hand(&map, epoch + 1)));
+    assert!(map.apply(start(10..20)));
+    assert!(
+        !map.apply(first),
+        "a late command of the previous migration"
+    );
+    assert!(map.apply(finish(&map, epoch + 1)));
     assert_eq!(map.shards[1].slots, (0..20).collect());
 }
 
 #[test]
-fn the_map_is_written_and_read() {
-    let map = founded();
+fn the_map_round_trips() {
+    let map = one_shard();
     assert_eq!(decode(encode(&map)), Ok(map));
 }

@@ -7,29 +7,29 @@ use bytes::Bytes;
 use crate::slot::{SLOTS, Slots};
 
 /// A block is sealed before a command would exceed this size. Blocks are copied per replica, and kept or dropped whole.
-const FULL: usize = 256 << 10;
+const MAX_BLOCK_BYTES: usize = 256 << 10;
 /// Memory overhead per block. For a single small write it is ten times the payload.
 const OVERHEAD: u64 = 256;
 /// The total overhead that is allowed however small the limit is.
-const LEAST_OVERHEAD: u64 = 1 << 20;
+const MIN_OVERHEAD_LIMIT: u64 = 1 << 20;
 
 /// A bounded queue of blocks, indexed by replication offset.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    pieces: VecDeque<(u64, Bytes)>,
+    blocks: VecDeque<(u64, Bytes)>,
     open: Vec<u8>,
     end: u64,
-    held: u64,
+    bytes: u64,
     limit: u64,
     /// Offset and length of the latest oversized block. It does not count against the limit, so that one large value does not
     /// displace what replicas still need.
     large: Option<(u64, u64)>,
-    changes: Option<Changes>,
+    changes: Option<SlotOffsets>,
 }
 
 /// The offset of each slot's latest change. It determines what to resend to a replica that has fallen out of the backlog.
 #[derive(Debug)]
-struct Changes {
+struct SlotOffsets {
     /// The offset at which tracking started.
     since: u64,
     /// Per slot: the offset after its latest change.
@@ -50,26 +50,26 @@ impl Backlog {
     }
 
     /// The memory in use.
-    pub fn held(&self) -> u64 {
+    pub fn memory_bytes(&self) -> u64 {
         let changes = self
             .changes
             .as_ref()
             .map_or(0, |changes| changes.latest.len() * 8);
-        self.held + self.overhead() + (self.open.len() + changes) as u64
+        self.bytes + self.overhead() + (self.open.len() + changes) as u64
     }
 
     fn overhead(&self) -> u64 {
-        self.pieces.len() as u64 * OVERHEAD
+        self.blocks.len() as u64 * OVERHEAD
     }
 
     fn is_too_long(&self) -> bool {
         let large = self.large.map_or(0, |(_, length)| length);
-        self.held > self.limit + large || self.overhead() > self.limit.max(LEAST_OVERHEAD)
+        self.bytes > self.limit + large || self.overhead() > self.limit.max(MIN_OVERHEAD_LIMIT)
     }
 
     /// Starts or stops tracking which slots change.
-    pub fn track(&mut self, yes: bool) {
-        self.changes = yes.then(|| Changes {
+    pub fn track_slots(&mut self, enabled: bool) {
+        self.changes = enabled.then(|| SlotOffsets {
             since: self.end,
             latest: vec![0; usize::from(SLOTS)].into(),
         });
@@ -90,7 +90,7 @@ impl Backlog {
 
     /// Appends frames to the open block. `touched` lists the slots that they change.
     pub fn write(&mut self, frames: &[u8], touched: &[u16]) {
-        if self.open.len() + frames.len() > FULL {
+        if self.open.len() + frames.len() > MAX_BLOCK_BYTES {
             self.seal();
         }
         self.open.extend_from_slice(frames);
@@ -105,45 +105,45 @@ impl Backlog {
     /// Closes the open block, so that it can be sent.
     pub fn seal(&mut self) {
         if !self.open.is_empty() {
-            let piece = std::mem::take(&mut self.open).into_boxed_slice().into();
-            self.keep(piece);
+            let block = std::mem::take(&mut self.open).into_boxed_slice().into();
+            self.append_block(block);
         }
     }
 
     /// Appends a block that the primary sealed.
-    pub fn push(&mut self, piece: Bytes) {
-        self.end += piece.len() as u64;
-        self.keep(piece);
+    pub fn push(&mut self, block: Bytes) {
+        self.end += block.len() as u64;
+        self.append_block(block);
     }
 
-    fn keep(&mut self, piece: Bytes) {
-        let length = piece.len() as u64;
-        self.held += length;
-        if piece.len() > FULL {
+    fn append_block(&mut self, block: Bytes) {
+        let length = block.len() as u64;
+        self.bytes += length;
+        if block.len() > MAX_BLOCK_BYTES {
             self.large = Some((self.end - length, length));
         }
-        self.pieces.push_back((self.end - length, piece));
+        self.blocks.push_back((self.end - length, block));
         // The latest block stays whatever its size: it has not been sent yet.
         while self.is_too_long()
-            && self.pieces.len() > 1
-            && let Some((start, oldest)) = self.pieces.pop_front()
+            && self.blocks.len() > 1
+            && let Some((start, oldest)) = self.blocks.pop_front()
         {
-            self.held -= oldest.len() as u64;
+            self.bytes -= oldest.len() as u64;
             self.large.take_if(|(large, _)| *large == start);
         }
     }
 
     /// Whether a partial resync can start at this offset: it is the end, or the start of a retained block.
-    pub fn reaches(&self, offset: u64) -> bool {
-        offset == self.end || self.piece(offset).is_some()
+    pub fn covers(&self, offset: u64) -> bool {
+        offset == self.end || self.block(offset).is_some()
     }
 
     /// The block that starts at this offset.
-    pub fn piece(&self, offset: u64) -> Option<&Bytes> {
+    pub fn block(&self, offset: u64) -> Option<&Bytes> {
         let at = self
-            .pieces
+            .blocks
             .binary_search_by_key(&offset, |(start, _)| *start);
-        at.ok().map(|at| &self.pieces[at].1)
+        at.ok().map(|at| &self.blocks[at].1)
     }
 }
 
@@ -152,46 +152,49 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_pieces_go_first() {
+    fn the_oldest_blocks_are_dropped_first() {
         let mut backlog = Backlog::new(8);
         backlog.restart(100);
         backlog.write(b"ab", &[]);
         backlog.write(b"c", &[]);
-        assert!(!backlog.reaches(100) && backlog.piece(100).is_none());
+        assert!(!backlog.covers(100) && backlog.block(100).is_none());
         backlog.seal();
         backlog.seal();
-        assert_eq!(backlog.piece(100).unwrap(), &b"abc"[..]);
+        assert_eq!(backlog.block(100).unwrap(), &b"abc"[..]);
         backlog.push(Bytes::from_static(b"defgh"));
-        assert!(backlog.reaches(100) && backlog.reaches(103) && !backlog.reaches(101));
+        assert!(backlog.covers(100) && backlog.covers(103) && !backlog.covers(101));
         backlog.push(Bytes::from_static(b"i"));
-        assert!(!backlog.reaches(100) && backlog.reaches(103) && backlog.reaches(109));
-        assert_eq!((backlog.end(), backlog.held()), (109, 6 + 2 * OVERHEAD));
+        assert!(!backlog.covers(100) && backlog.covers(103) && backlog.covers(109));
+        assert_eq!(
+            (backlog.end(), backlog.memory_bytes()),
+            (109, 6 + 2 * OVERHEAD)
+        );
     }
 
     #[test]
-    fn one_large_piece_pushes_out_nothing_and_many_small_ones_do() {
+    fn one_large_block_displaces_nothing_but_many_small_ones_do() {
         let mut backlog = Backlog::new(1 << 20);
         backlog.write(b"a", &[]);
         backlog.write(&vec![0; 4 << 20], &[]);
         backlog.write(b"b", &[]);
         backlog.seal();
-        assert!(backlog.reaches(0) && backlog.reaches(1));
+        assert!(backlog.covers(0) && backlog.covers(1));
         (0..100_000).for_each(|_| backlog.push(Bytes::from_static(b"c")));
-        assert!(backlog.held() < 2 << 20);
+        assert!(backlog.memory_bytes() < 2 << 20);
     }
 
     #[test]
-    fn what_changed_is_known_for_longer_than_how() {
+    fn changed_slots_are_tracked_beyond_the_backlog() {
         let mut backlog = Backlog::new(1);
         backlog.restart(10);
         backlog.write(b"a", &[1]);
         assert_eq!(backlog.changed_since(10), None);
-        backlog.track(true);
+        backlog.track_slots(true);
         backlog.write(b"b", &[2, 3]);
         backlog.seal();
         backlog.write(b"c", &[3]);
         backlog.seal();
-        assert!(!backlog.reaches(11));
+        assert!(!backlog.covers(11));
         assert_eq!(backlog.changed_since(10), None);
         assert_eq!(
             backlog.changed_since(11),

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Effect, Node};
-use crate::cluster::bus::Ask;
-use crate::cluster::map::{Id, Name, Shard};
+use crate::cluster::bus::ControllerRequest;
+use crate::cluster::map::{Name, ProcessId, Shard};
 
 /// The health of a shard's member, in the terms of `CLUSTER SHARDS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub enum Health {
 /// What a node last heard from the active controller.
 #[derive(Debug, Default)]
 pub(super) struct FailureReport {
-    pub failed: BTreeSet<Id>,
+    pub failed: BTreeSet<ProcessId>,
     /// When the controller last answered a renewal.
     pub controller_seen: Option<Duration>,
     next_poll: Duration,
@@ -34,8 +34,9 @@ impl Node {
     /// Asks the controller for the failed members, if that is due.
     pub fn poll_failures(&mut self, now: Duration, out: &mut Vec<Effect>) {
         if now >= self.failures.next_poll {
-            self.failures.next_poll = now + self.settings.silence;
-            self.asking.ask(Ask::FAILURES, &self.settings, out);
+            self.failures.next_poll = now + self.settings.replication_timeout;
+            self.controller
+                .send(ControllerRequest::FAILURES, &self.settings, out);
         }
     }
 
@@ -44,7 +45,7 @@ impl Node {
         let Some(member) = self.map.nodes.get(name) else {
             return Health::Failed;
         };
-        let id = Id::of((name, &member.incarnation));
+        let id = ProcessId::of((name, &member.incarnation));
         let primary = shard.primary.as_ref();
         let is_restarted_primary = primary.is_some_and(|it| it.name == *name && *it != id);
         if is_restarted_primary || self.failures.failed.contains(&id) && id != self.id {

@@ -5,20 +5,20 @@ use crate::cluster::bus::Position;
 
 /// The local part of the replication stream.
 #[derive(Debug)]
-pub(super) struct History {
+pub(super) struct ReplicationState {
     /// The epoch of the primary that the stream comes from: see [`Position`].
     pub epoch: u64,
     /// Whether the keyspace reflects the stream up to the backlog's end. False during a snapshot.
-    pub whole: bool,
+    pub is_complete: bool,
     /// The tail of the stream.
     pub backlog: Backlog,
 }
 
-impl History {
+impl ReplicationState {
     pub fn new(limit: u64) -> Self {
         Self {
             epoch: 0,
-            whole: false,
+            is_complete: false,
             backlog: Backlog::new(limit),
         }
     }
@@ -28,6 +28,6 @@ impl History {
             epoch: self.epoch,
             offset: self.backlog.end(),
         };
-        self.whole.then_some(position)
+        self.is_complete.then_some(position)
     }
 }

@@ -1,37 +1,37 @@
 //! A data node: its role, its lease, and the replication of its writes.
 
 mod backlog;
-mod data;
-mod follower;
-mod giver;
+mod controller_client;
+mod engine_handle;
 mod health;
 mod history;
-mod lead;
-mod leave;
+mod importing;
+mod migrating;
 mod primary;
+mod primary_round;
 mod replica;
+mod replica_link;
 mod role;
-mod ruler;
-mod taker;
+mod shutdown;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use data::Data;
+pub use engine_handle::EngineHandle;
 pub use health::Health;
 
-use self::giver::Giver;
+use self::controller_client::ControllerClient;
 use self::health::FailureReport;
-use self::history::History;
-use self::leave::Leaving;
+use self::history::ReplicationState;
+use self::importing::Importing;
+use self::migrating::Migrating;
 use self::primary::Primary;
 use self::replica::Replica;
-use self::ruler::Asking;
-use self::taker::Taker;
-use super::bus::{Ask, Message, Stream, Tell};
-use super::map::{Contact, Id, Map, Name, Role, Shard};
+use self::shutdown::Handover;
+use super::bus::{ControllerRequest, ControllerResponse, Message, ReplicationMessage};
+use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
 use crate::planted::planted;
 
@@ -43,16 +43,16 @@ pub enum Input {
     /// A bus message.
     Message {
         /// The sender.
-        from: Id,
+        from: ProcessId,
         /// The message.
         message: Message,
     },
     /// The connection to this node broke, or none could be opened.
-    Lost(Name),
+    Disconnected(Name),
     /// Start a graceful shutdown.
-    Leave,
+    Shutdown,
     /// Fail over to a replica, if this is a primary.
-    GiveWay,
+    StepDown,
 }
 
 /// An action for the node's driver.
@@ -66,11 +66,11 @@ pub enum Effect {
         message: Message,
     },
     /// The node has a new role.
-    Role(Role),
+    RoleChanged(Role),
     /// The process can exit.
-    Left,
+    ShutdownComplete,
     /// The process must exit immediately and be restarted.
-    End(&'static str),
+    Fatal(&'static str),
 }
 
 /// Where a slot is served.
@@ -79,16 +79,16 @@ pub enum Route<'a> {
     /// On this node.
     Here,
     /// On another node.
-    Moved(&'a Contact),
+    Moved(&'a Endpoint),
     /// The slot is closed for the last step of a migration.
-    Later,
+    TryAgain,
     /// The slot has no primary.
     Down,
 }
 
 /// Why a request is rejected before execution. The text is the Redis error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum AdmitError {
     /// Another node may be the primary by now.
     #[error("CLUSTERDOWN The primary has no lease")]
     NoLease,
@@ -99,15 +99,15 @@ pub enum Refusal {
 
 /// Why `WAIT` cannot count replicas. The text is the Redis error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Uncounted {
+pub enum WaitError {
     /// This node is not a primary.
     #[error("ERR WAIT cannot be used with replica instances.")]
-    Follows,
+    NotPrimary,
     /// A failover may have lost the write.
     #[error(
         "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)"
     )]
-    AnotherEpoch,
+    EpochChanged,
 }
 
 /// The epoch and replication offset that a reply depends on. The default has no dependency.
@@ -119,58 +119,58 @@ pub struct Barrier {
 
 /// Whether a held reply may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Release {
     /// Send it now.
-    Go,
+    Send,
     /// Check again later.
     Wait,
     /// Never send it: the state that it reflects may be lost.
-    Gone,
+    Discard,
 }
 
 /// The node's state machine. It does no I/O.
 #[derive(Debug)]
 pub struct Node {
-    id: Id,
-    contact: Contact,
+    id: ProcessId,
+    endpoint: Endpoint,
     settings: Settings,
-    map: Arc<Map>,
-    asking: Asking,
+    map: Arc<ClusterMap>,
+    controller: ControllerClient,
     role: Role,
     /// When the primary's lease expires.
     lease: Option<Duration>,
-    history: History,
+    replication: ReplicationState,
     /// Set while this node is a primary.
     primary: Option<Primary>,
     replica: Replica,
-    giver: Option<Giver>,
-    taker: Taker,
-    leaving: Leaving,
+    migrating: Option<Migrating>,
+    importing: Importing,
+    handover: Handover,
     failures: FailureReport,
     /// The deadline of a requested step-down. Writes are paused until then.
-    yields_until: Duration,
-    ends: bool,
+    step_down_until: Duration,
+    is_shutting_down: bool,
 }
 
 impl Node {
     /// Creates an idle node.
-    pub fn new(id: Id, contact: Contact, settings: Settings, now: Duration) -> Self {
+    pub fn new(id: ProcessId, endpoint: Endpoint, settings: Settings, now: Duration) -> Self {
         Self {
             map: Arc::default(),
-            asking: Asking::new(now),
+            controller: ControllerClient::new(now),
             role: Role::Idle,
             lease: None,
-            history: History::new(settings.backlog),
+            replication: ReplicationState::new(settings.backlog),
             primary: None,
             replica: Replica::default(),
-            giver: None,
-            taker: Taker::default(),
-            leaving: Leaving::default(),
+            migrating: None,
+            importing: Importing::default(),
+            handover: Handover::default(),
             failures: FailureReport::default(),
-            yields_until: Duration::ZERO,
-            ends: false,
+            step_down_until: Duration::ZERO,
+            is_shutting_down: false,
             id,
-            contact,
+            endpoint,
             settings,
         }
     }
@@ -180,118 +180,126 @@ impl Node {
         &mut self,
         input: Input,
         now: Duration,
-        data: &mut Data<'_>,
+        data: &mut EngineHandle<'_>,
         out: &mut Vec<Effect>,
     ) {
         match input {
             Input::Tick => {}
-            Input::Lost(name) => match &mut self.primary {
-                Some(primary) => primary.lost(&name),
-                None => self.replica.lost(&name),
+            Input::Disconnected(name) => match &mut self.primary {
+                Some(primary) => primary.on_disconnect(&name),
+                None => self.replica.on_disconnect(&name),
             },
-            Input::GiveWay => self.yields_until = now + self.settings.renew_every,
-            Input::Leave if self.ends => {}
-            Input::Leave => {
-                self.ends = true;
-                self.leaving.begin(now);
+            Input::StepDown => self.step_down_until = now + self.settings.renew_interval,
+            Input::Shutdown if self.is_shutting_down => {}
+            Input::Shutdown => {
+                self.is_shutting_down = true;
+                self.handover.begin(now);
             }
             Input::Message { from, message } => match message {
-                Message::Ask(_) => {}
-                Message::Tell(tell) => self.told(&from, tell, now, data, out),
-                Message::Stream(Stream::Feed {
+                Message::Request(_) => {}
+                Message::Response(response) => {
+                    self.handle_response(&from, response, now, data, out)
+                }
+                Message::Replication(ReplicationMessage::Data {
                     to,
                     epoch,
-                    ask,
-                    number,
-                    piece,
+                    stream_id,
+                    sequence: number,
+                    payload,
                 }) => {
                     if to != self.id.incarnation {
                         return;
                     }
                     let follows = matches!(self.role, Role::Replica { .. });
-                    let was_whole = self.history.whole;
-                    let history = &mut self.history;
-                    let taken = if self.taker.expects(&from, (epoch, ask, number), now) {
-                        self.taker.take(piece, history, data)
-                    } else if follows && self.replica.expects(epoch, ask, number, now) {
-                        self.replica.take(piece, history, data)
+                    let was_complete = self.replication.is_complete;
+                    let replication = &mut self.replication;
+                    let taken = if self
+                        .importing
+                        .expects(&from, (epoch, stream_id, number), now)
+                    {
+                        self.importing.apply(payload, replication, data)
+                    } else if follows && self.replica.expects(epoch, stream_id, number, now) {
+                        self.replica.apply(payload, replication, data)
                     } else {
                         return;
                     };
                     if taken.is_err() {
-                        out.push(Effect::End("cannot apply the primary's replication stream"));
+                        out.push(Effect::Fatal(
+                            "cannot apply the primary's replication stream",
+                        ));
                     }
-                    if self.history.whole != was_whole {
-                        self.serve(data);
+                    if self.replication.is_complete != was_complete {
+                        self.update_served_slots(data);
                     }
                 }
-                Message::Stream(stream) => self.followed(&from, stream, now, data),
+                Message::Replication(stream) => self.handle_replication(&from, stream, now, data),
             },
         }
     }
 
     /// Ends an event-loop round. Call it after all inputs and commands of the round.
-    pub fn flush(&mut self, now: Duration, data: &mut Data<'_>, out: &mut Vec<Effect>) {
+    pub fn flush(&mut self, now: Duration, data: &mut EngineHandle<'_>, out: &mut Vec<Effect>) {
         // A write is copied from the journal into the backlog and into each replica's send buffer.
         let replicas = self.map.layout.replicas.max(1);
-        data.engine.expect_copies(1 + replicas as usize);
+        data.engine.set_write_copies(1 + replicas as usize);
         // Imported slots may have exceeded the memory limit.
-        data.engine.settle();
+        data.engine.enforce_budget();
         self.take_journal(data);
-        self.history.backlog.seal();
+        self.replication.backlog.seal();
         match self.role {
             Role::Idle => {}
-            Role::Primary { shard, epoch } => self.lead(shard, epoch, now, data, out),
+            Role::Primary { shard, epoch } => self.flush_primary(shard, epoch, now, data, out),
             Role::Replica { shard, .. } => {
                 let primary = self
                     .map
                     .shard(shard)
-                    .and_then(|place| place.primary.as_ref());
+                    .and_then(|state| state.primary.as_ref());
                 if let Some(primary) = primary {
-                    let position = self.history.position();
+                    let position = self.replication.position();
                     self.replica
-                        .speak(&primary.name, position, &self.settings, now, out);
+                        .flush(&primary.name, position, &self.settings, now, out);
                 }
             }
         }
-        self.leave(now, out);
+        self.advance_handover(now, out);
         self.renew(now, out);
     }
 
     /// The latest time for the next [`Input::Tick`].
     pub fn deadline(&self) -> Duration {
-        match self.leaving {
+        match self.handover {
             // Clients are waiting for the new primary.
-            Leaving::Ready(_) => Duration::ZERO,
-            _ => self.asking.next(),
+            Handover::Ready(_) => Duration::ZERO,
+            _ => self.controller.next(),
         }
     }
 
-    fn told(
+    fn handle_response(
         &mut self,
-        from: &Id,
-        tell: Tell,
+        from: &ProcessId,
+        response: ControllerResponse,
         now: Duration,
-        data: &mut Data<'_>,
+        data: &mut EngineHandle<'_>,
         out: &mut Vec<Effect>,
     ) {
-        match tell {
-            Tell::Map(map) => self.learn(map, now, data, out),
-            Tell::Ruler(ruler) => {
-                if ruler.as_ref() == Some(&from.name) {
+        match response {
+            ControllerResponse::Map(map) => self.update_map(map, now, data, out),
+            ControllerResponse::ActiveController(active) => {
+                if active.as_ref() == Some(&from.name) {
                     self.failures.controller_seen = Some(now);
                 }
-                self.asking.told(&from.name, ruler, now);
+                self.controller
+                    .on_active_controller(&from.name, active, now);
             }
-            Tell::Failed(failed) => self.failures.failed = failed,
-            Tell::Report => self.asking.hurry(),
-            Tell::Lease {
+            ControllerResponse::Failed(failed) => self.failures.failed = failed,
+            ControllerResponse::ReportPosition => self.controller.renew_now(),
+            ControllerResponse::Lease {
                 to,
                 sent,
                 shard,
                 epoch,
             } => {
-                let gave_up = self.leaving.has_resigned() && !planted!(TakesItsShardBack);
+                let gave_up = self.handover.has_resigned() && !planted!(ResumesAfterResigning);
                 if to == self.id.incarnation
                     && !gave_up
                     && self.role == (Role::Primary { shard, epoch })
@@ -307,64 +315,77 @@ impl Node {
     }
 
     /// Handles a message from a replica or an importing primary.
-    fn followed(&mut self, from: &Id, stream: Stream, now: Duration, data: &mut Data<'_>) {
-        let (Some(primary), Some(place)) = (&mut self.primary, self.role.shard(&self.map)) else {
+    fn handle_replication(
+        &mut self,
+        from: &ProcessId,
+        stream: ReplicationMessage,
+        now: Duration,
+        data: &mut EngineHandle<'_>,
+    ) {
+        let (Some(primary), Some(state)) = (&mut self.primary, self.role.shard(&self.map)) else {
             return;
         };
         match stream {
-            Stream::Follow {
+            ReplicationMessage::Psync {
                 epoch,
-                ask,
+                stream_id,
                 position,
-            } if epoch == place.epoch => {
-                let belongs = place.members.contains(&from.name) || place.has_in_sync(from);
-                if belongs && self.map.knows(from) {
-                    self.history.backlog.seal();
-                    primary.followed(from, ask, position, &self.history, now);
+            } if epoch == state.epoch => {
+                let belongs = state.members.contains(&from.name) || state.has_in_sync(from);
+                if belongs && self.map.is_registered(from) {
+                    self.replication.backlog.seal();
+                    primary.on_psync(from, stream_id, position, &self.replication, now);
                 }
             }
-            Stream::Ack { epoch, ask, next } if epoch == place.epoch => {
-                primary.acknowledged(from, ask, next, now);
-                primary.settle();
-                if let Some(giver) = &mut self.giver {
-                    giver.acknowledged(from, ask, next, now);
-                }
-            }
-            Stream::Take {
+            ReplicationMessage::Ack {
                 epoch,
-                ask,
-                gift,
-                to_epoch,
-            } if epoch == place.epoch => {
-                let before = self.giver.take();
-                let asked = (from, ask, gift, to_epoch);
-                self.giver = Giver::asked(before, place, &self.map, asked, now);
-                // A restarted transfer reopens the closed slots.
-                self.serve(data);
+                stream_id,
+                next,
+            } if epoch == state.epoch => {
+                primary.on_ack(from, stream_id, next, now);
+                primary.advance_committed();
+                if let Some(migrating) = &mut self.migrating {
+                    migrating.on_ack(from, stream_id, next, now);
+                }
             }
-            Stream::Bye { epoch } if epoch == place.epoch => primary.lost(&from.name),
+            ReplicationMessage::Import {
+                epoch,
+                stream_id,
+                migration,
+                to_epoch,
+            } if epoch == state.epoch => {
+                let before = self.migrating.take();
+                let request = (from, stream_id, migration, to_epoch);
+                self.migrating =
+                    Migrating::on_import_request(before, state, &self.map, request, now);
+                // A restarted transfer reopens the closed slots.
+                self.update_served_slots(data);
+            }
+            ReplicationMessage::Disconnect { epoch } if epoch == state.epoch => {
+                primary.on_disconnect(&from.name)
+            }
             _ => {}
         }
     }
 
     fn renew(&mut self, now: Duration, out: &mut Vec<Effect>) {
-        if !self.asking.is_due(now, &self.settings) {
+        if !self.controller.is_due(now, &self.settings) {
             return;
         }
-        if !self.map.knows(&self.id) {
+        if !self.map.is_registered(&self.id) {
             let present = self.map.nodes.get(&self.id.name);
-            let register = Ask::Register {
+            let register = ControllerRequest::Register {
                 replaces: present.map(|member| member.incarnation),
-                contact: self.contact.clone(),
+                contact: self.endpoint.clone(),
             };
-            self.asking.ask(register, &self.settings, out);
+            self.controller.send(register, &self.settings, out);
         }
-        let renew = Ask::Renew {
+        let renew = ControllerRequest::Renew {
             sent: u64::try_from(now.as_micros()).unwrap_or(u64::MAX),
             version: self.map.version,
-            position: self.history.position(),
+            position: self.replication.position(),
         };
-        self.asking.ask(renew, &self.settings, out);
+        self.controller.send(renew, &self.settings, out);
     }
 }
 
@@ -372,18 +393,19 @@ impl Node {
 impl Node {
     /// Where a slot is served.
     pub fn route(&self, slot: u16) -> Route<'_> {
-        let mut places = self.map.shards.iter();
-        let place = places.find(|place| place.slots.contains(slot));
-        match place.and_then(|place| place.primary.as_ref()) {
+        let mut states = self.map.shards.iter();
+        let state = states.find(|state| state.slots.contains(slot));
+        match state.and_then(|state| state.primary.as_ref()) {
             Some(primary) if *primary == self.id => {
-                let open = place.map(|place| giver::open(place, self.giver.as_ref()));
+                let open =
+                    state.map(|state| migrating::served_slots(state, self.migrating.as_ref()));
                 match open.is_some_and(|open| open.contains(slot)) {
                     true => Route::Here,
-                    false => Route::Later,
+                    false => Route::TryAgain,
                 }
             }
             Some(primary) => match self.map.nodes.get(&primary.name) {
-                Some(member) => Route::Moved(&member.contact),
+                Some(member) => Route::Moved(&member.endpoint),
                 None => Route::Down,
             },
             None => Route::Down,
@@ -394,16 +416,16 @@ impl Node {
     ///
     /// # Errors
     /// The primary has no lease, or a write has no in-sync replica.
-    pub fn admits(&self, writes: bool, now: Duration) -> Result<(), Refusal> {
+    pub fn admits(&self, writes: bool, now: Duration) -> Result<(), AdmitError> {
         let Some(primary) = &self.primary else {
             return Ok(());
         };
-        if !self.has_lease(now) || writes && self.leaving.has_begun() {
-            return Err(Refusal::NoLease);
+        if !self.has_lease(now) || writes && self.handover.has_begun() {
+            return Err(AdmitError::NoLease);
         }
         let replicated = writes && self.settings.acknowledge == Acknowledge::Replica;
-        match replicated && !primary.is_followed(now) {
-            true => Err(Refusal::NoReplicas),
+        match replicated && !primary.has_healthy_replica(now) {
+            true => Err(AdmitError::NoReplicas),
             false => Ok(()),
         }
     }
@@ -415,38 +437,39 @@ impl Node {
         let Some(primary) = &self.primary else {
             return false;
         };
-        if let Some(since) = self.leaving.since() {
+        if let Some(since) = self.handover.since() {
             return now <= since + self.settings.lease * 2;
         }
         primary.is_new(now)
             && match self.admits(true, now) {
                 Ok(()) => false,
-                Err(Refusal::NoLease) => true,
-                Err(Refusal::NoReplicas) => primary.has_in_sync_replicas(),
+                Err(AdmitError::NoLease) => true,
+                Err(AdmitError::NoReplicas) => primary.has_in_sync_replicas(),
             }
     }
 
     /// Whether it is a primary that should have replicas, and no in-sync replica is responding. The map alone cannot tell: it
     /// keeps the last replica in sync however long that is silent.
     pub fn is_only_copy(&self, now: Duration) -> bool {
-        let (Some(primary), Some(place)) = (&self.primary, self.place()) else {
+        let (Some(primary), Some(state)) = (&self.primary, self.shard()) else {
             return false;
         };
-        let is_copied = self.map.heirs(place).count() > 1 && primary.is_followed(now);
+        let is_copied =
+            self.map.failover_candidates(state).count() > 1 && primary.has_healthy_replica(now);
         self.map.layout.replicas > 0 && !is_copied
     }
 
     /// Whether writes must wait because half of the backlog is unsent. More writes would push a healthy replica out of it.
-    pub fn is_ahead(&self, now: Duration) -> bool {
+    pub fn should_throttle_writes(&self, now: Duration) -> bool {
         let half = self.offset().saturating_sub(self.settings.backlog / 2);
         self.primary
             .as_ref()
-            .is_some_and(|primary| primary.owes(half, now))
+            .is_some_and(|primary| primary.has_unsent_before(half, now))
     }
 
     /// Moves a command's writes to the backlog, and returns its reply's barrier. A reply depends on the lease and on the
     /// command's own writes only, so a reader may see unacknowledged writes.
-    pub fn executed(&mut self, data: &mut Data<'_>) -> Barrier {
+    pub fn on_executed(&mut self, data: &mut EngineHandle<'_>) -> Barrier {
         let wrote = self.take_journal(data);
         match self.role {
             Role::Primary { epoch, .. } => Barrier {
@@ -458,31 +481,31 @@ impl Node {
     }
 
     /// Moves the journal to the backlog, including expiries and evictions. Returns whether anything was appended.
-    pub(super) fn take_journal(&mut self, data: &mut Data<'_>) -> bool {
+    pub(super) fn take_journal(&mut self, data: &mut EngineHandle<'_>) -> bool {
         let journal = data.engine.journal();
         let wrote = self.primary.is_some() && !journal.bytes().is_empty();
         if wrote {
             let (frames, touched) = (journal.bytes(), journal.touched());
-            self.history.backlog.write(frames, touched);
+            self.replication.backlog.write(frames, touched);
         }
         journal.clear();
         wrote
     }
 
     /// Whether a reply may be sent. Call it immediately before sending, never earlier.
-    pub fn verdict(&self, barrier: Barrier, now: Duration) -> Verdict {
+    pub fn release(&self, barrier: Barrier, now: Duration) -> Release {
         if barrier == Barrier::default() {
-            return Verdict::Go;
+            return Release::Send;
         }
-        let place = self.place().filter(|place| place.epoch == barrier.epoch);
-        let Some((primary, _)) = self.primary.as_ref().zip(place) else {
-            return Verdict::Gone;
+        let state = self.shard().filter(|state| state.epoch == barrier.epoch);
+        let Some((primary, _)) = self.primary.as_ref().zip(state) else {
+            return Release::Discard;
         };
         let replicated = self.settings.acknowledge == Acknowledge::Replica;
-        let waits = replicated && barrier.offset > primary.released();
+        let waits = replicated && barrier.offset > primary.committed();
         match (self.has_lease(now) || planted!(RepliesWithoutLease)) && !waits {
-            true => Verdict::Go,
-            false => Verdict::Wait,
+            true => Release::Send,
+            false => Release::Wait,
         }
     }
 
@@ -490,15 +513,15 @@ impl Node {
     ///
     /// # Errors
     /// This node is not the primary of the barrier's epoch.
-    pub fn written_by(&self, wrote: Barrier, now: Duration) -> Result<usize, Uncounted> {
-        let Some((primary, place)) = self.primary.as_ref().zip(self.place()) else {
-            return Err(Uncounted::Follows);
+    pub fn count_acked_replicas(&self, wrote: Barrier, now: Duration) -> Result<usize, WaitError> {
+        let Some((primary, state)) = self.primary.as_ref().zip(self.shard()) else {
+            return Err(WaitError::NotPrimary);
         };
         // Offsets of different epochs are not comparable.
-        if wrote != Barrier::default() && wrote.epoch != place.epoch {
-            return Err(Uncounted::AnotherEpoch);
+        if wrote != Barrier::default() && wrote.epoch != state.epoch {
+            return Err(WaitError::EpochChanged);
         }
-        Ok(primary.count_holding(wrote.offset, now))
+        Ok(primary.count_acked(wrote.offset, now))
     }
 
     fn has_lease(&self, now: Duration) -> bool {
@@ -506,7 +529,7 @@ impl Node {
     }
 
     /// This process's id.
-    pub fn id(&self) -> &Id {
+    pub fn id(&self) -> &ProcessId {
         &self.id
     }
 
@@ -516,23 +539,23 @@ impl Node {
     }
 
     /// The latest known map.
-    pub fn map(&self) -> &Arc<Map> {
+    pub fn map(&self) -> &Arc<ClusterMap> {
         &self.map
     }
 
     /// The shard that it belongs to.
-    pub fn place(&self) -> Option<&Shard> {
+    pub fn shard(&self) -> Option<&Shard> {
         self.role.shard(&self.map)
     }
 
     /// The replication offset.
     pub fn offset(&self) -> u64 {
-        self.history.backlog.end()
+        self.replication.backlog.end()
     }
 
     /// Whether the keyspace matches the offset. False during a full resync.
-    pub fn is_whole(&self) -> bool {
-        self.history.whole
+    pub fn is_complete(&self) -> bool {
+        self.replication.is_complete
     }
 
     /// The connected replicas, with their acknowledged offsets.
@@ -541,10 +564,10 @@ impl Node {
     }
 
     /// The memory used for replication. It counts against the budget.
-    pub fn held(&self) -> u64 {
-        let held = self.history.backlog.held();
-        let on_way = self.primary.as_ref().map_or(0, Primary::on_way);
+    pub fn memory_bytes(&self) -> u64 {
+        let held = self.replication.backlog.memory_bytes();
+        let in_flight = self.primary.as_ref().map_or(0, Primary::in_flight_bytes);
         // Allow as much again for allocator fragmentation and for copies in flight.
-        held + held.min(self.settings.backlog).max(on_way as u64)
+        held + held.min(self.settings.backlog).max(in_flight as u64)
     }
 }

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use super::history::History;
-use super::{Data, Effect};
-use crate::Damaged;
-use crate::cluster::bus::{Message, Piece, Position, Stream};
+use super::history::ReplicationState;
+use super::{Effect, EngineHandle};
+use crate::CorruptFrame;
+use crate::cluster::bus::{Message, Payload, Position, ReplicationMessage};
 use crate::cluster::map::Name;
 use crate::cluster::settings::Settings;
 use crate::planted::planted;
@@ -17,11 +17,11 @@ pub(super) struct Replica {
     /// The recipient of the latest `Psync`.
     primary: Option<Name>,
     epoch: u64,
-    ask: u64,
+    stream_id: u64,
     next: u64,
     /// The time of the latest `Psync` or message from the primary. `None` triggers a `Psync`.
-    heard: Option<Duration>,
-    answers: bool,
+    last_heard: Option<Duration>,
+    ack_due: bool,
 }
 
 impl Replica {
@@ -33,67 +33,67 @@ impl Replica {
 
     /// Abandons the current stream.
     pub fn stop(&mut self) {
-        self.ask += 1;
+        self.stream_id += 1;
         self.next = 0;
-        self.heard = None;
-        self.answers = false;
+        self.last_heard = None;
+        self.ack_due = false;
     }
 
     /// Resyncs immediately if the primary disconnected. If it has not responded yet, the retry waits for the timeout.
-    pub fn lost(&mut self, name: &Name) {
+    pub fn on_disconnect(&mut self, name: &Name) {
         if self.primary.as_ref() == Some(name) && self.next > 0 {
             self.stop();
         }
     }
 
     /// Whether a message is the next in the stream.
-    pub fn expects(&mut self, epoch: u64, ask: u64, number: u64, now: Duration) -> bool {
-        if (epoch, ask) != (self.epoch, self.ask) {
-            return planted!(OlderEpochTaken) && epoch < self.epoch;
+    pub fn expects(&mut self, epoch: u64, stream_id: u64, sequence: u64, now: Duration) -> bool {
+        if (epoch, stream_id) != (self.epoch, self.stream_id) {
+            return planted!(AppliesOlderEpoch) && epoch < self.epoch;
         }
-        self.heard = Some(now);
-        self.answers = true;
-        if number > self.next {
+        self.last_heard = Some(now);
+        self.ack_due = true;
+        if sequence > self.next {
             // A gap: the rest of this stream is unusable.
             self.stop();
         }
-        number == self.next
+        sequence == self.next
     }
 
     /// Applies the next message.
-    pub fn take(
+    pub fn apply(
         &mut self,
-        piece: Piece,
-        history: &mut History,
-        data: &mut Data<'_>,
-    ) -> Result<(), Damaged> {
+        payload: Payload,
+        replication: &mut ReplicationState,
+        data: &mut EngineHandle<'_>,
+    ) -> Result<(), CorruptFrame> {
         self.next += 1;
-        match piece {
-            Piece::Idle => {}
-            Piece::Resume { .. } => history.epoch = self.epoch,
-            Piece::Begin { offset } => {
+        match payload {
+            Payload::Heartbeat => {}
+            Payload::PartialResync { .. } => replication.epoch = self.epoch,
+            Payload::FullResync { offset } => {
                 data.clear();
-                history.whole = false;
-                history.epoch = self.epoch;
-                history.backlog.restart(offset);
+                replication.is_complete = false;
+                replication.epoch = self.epoch;
+                replication.backlog.restart(offset);
             }
-            Piece::Renew { offset } => {
-                history.whole = false;
-                history.epoch = self.epoch;
-                history.backlog.restart(offset);
+            Payload::SlotResync { offset } => {
+                replication.is_complete = false;
+                replication.epoch = self.epoch;
+                replication.backlog.restart(offset);
             }
-            Piece::Copy(frames) => data.apply(&frames)?,
-            Piece::Whole => history.whole = true,
-            Piece::Frames(frames) => {
+            Payload::Snapshot(frames) => data.apply(&frames)?,
+            Payload::SnapshotEnd => replication.is_complete = true,
+            Payload::Frames(frames) => {
                 data.apply(&frames)?;
-                history.backlog.push(frames);
+                replication.backlog.push(frames);
             }
         }
         Ok(())
     }
 
     /// Acknowledges this round's messages, or sends a new `Psync` if the stream is silent.
-    pub fn speak(
+    pub fn flush(
         &mut self,
         primary: &Name,
         position: Option<Position>,
@@ -102,26 +102,32 @@ impl Replica {
         out: &mut Vec<Effect>,
     ) {
         let epoch = self.epoch;
-        let silent = self.heard.is_none_or(|at| now >= at + settings.silence);
+        let silent = self
+            .last_heard
+            .is_none_or(|at| now >= at + settings.replication_timeout);
         let stream = if silent {
             self.stop();
-            self.heard = Some(now);
+            self.last_heard = Some(now);
             self.primary = Some(primary.clone());
-            let ask = self.ask;
-            Stream::Follow {
+            let stream_id = self.stream_id;
+            ReplicationMessage::Psync {
                 epoch,
-                ask,
+                stream_id,
                 position,
             }
-        } else if std::mem::take(&mut self.answers) {
-            let (ask, next) = (self.ask, self.next);
-            Stream::Ack { epoch, ask, next }
+        } else if std::mem::take(&mut self.ack_due) {
+            let (stream_id, next) = (self.stream_id, self.next);
+            ReplicationMessage::Ack {
+                epoch,
+                stream_id,
+                next,
+            }
         } else {
             return;
         };
         out.push(Effect::Send {
             to: primary.clone(),
-            message: Message::Stream(stream),
+            message: Message::Replication(stream),
         });
     }
 }

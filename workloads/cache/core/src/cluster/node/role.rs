@@ -3,119 +3,130 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::giver::{self, Giver};
-use super::leave::Leaving;
+use super::migrating::{self, Migrating};
 use super::primary::Primary;
-use super::{Data, Effect, Node, taker};
-use crate::cluster::map::{Map, Role, Shard};
+use super::shutdown::Handover;
+use super::{Effect, EngineHandle, Node, importing};
+use crate::cluster::map::{ClusterMap, Role, Shard};
 use crate::slot::Slots;
 
 impl Node {
     /// Adopts a newer map.
-    pub(super) fn learn(
+    pub(super) fn update_map(
         &mut self,
-        map: Arc<Map>,
+        map: Arc<ClusterMap>,
         now: Duration,
-        data: &mut Data<'_>,
+        data: &mut EngineHandle<'_>,
         out: &mut Vec<Effect>,
     ) {
         if map.version <= self.map.version {
             return;
         }
-        if self.map.knows(&self.id) && !map.knows(&self.id) {
-            out.push(Effect::End("this process was replaced or removed in the cluster map"));
+        if self.map.is_registered(&self.id) && !map.is_registered(&self.id) {
+            out.push(Effect::Fatal(
+                "this process was replaced or removed in the cluster map",
+            ));
         }
         // The writes so far belong to the old role.
         self.take_journal(data);
-        self.history.backlog.seal();
-        let mut gone = self
-            .place()
-            .map_or_else(Slots::none, |place| place.slots.clone());
+        self.replication.backlog.seal();
+        let mut stale = self
+            .shard()
+            .map_or_else(Slots::none, |state| state.slots.clone());
         self.map = map;
         let role = self.map.role(&self.id);
         if role != self.role {
-            self.turn(role, now, data);
-            self.asking.hurry();
-            out.push(Effect::Role(role));
+            self.change_role(role, now, data);
+            self.controller.renew_now();
+            out.push(Effect::RoleChanged(role));
             // Also drop whatever the previous primary had partly imported.
-            gone = Slots::all();
+            stale = Slots::all();
         }
-        self.exchange();
-        self.serve(data);
-        if let (Some(primary), Some(place)) = (&mut self.primary, role.shard(&self.map)) {
-            primary.learn(place, &self.id);
-            place.slots.iter().for_each(|slot| gone.remove(slot));
-            if !gone.is_empty() {
-                data.engine.drop_slots(&gone);
+        self.update_migrations();
+        self.update_served_slots(data);
+        if let (Some(primary), Some(state)) = (&mut self.primary, role.shard(&self.map)) {
+            primary.update_in_sync(state, &self.id);
+            state.slots.iter().for_each(|slot| stale.remove(slot));
+            if !stale.is_empty() {
+                data.engine.drop_slots(&stale);
             }
         }
     }
 
     /// Tells the engine which slots to serve: none during a snapshot.
-    pub(super) fn serve(&self, data: &mut Data<'_>) {
-        let place = self.place().filter(|_| self.history.whole);
-        let slots = place.map_or_else(Slots::none, |place| giver::open(place, self.giver.as_ref()));
+    pub(super) fn update_served_slots(&self, data: &mut EngineHandle<'_>) {
+        let state = self.shard().filter(|_| self.replication.is_complete);
+        let slots = state.map_or_else(Slots::none, |state| {
+            migrating::served_slots(state, self.migrating.as_ref())
+        });
         data.serve(self.role, &slots);
     }
 
     /// Updates the importing and migrating state from the map.
-    fn exchange(&mut self) {
-        let number = self.primary.as_ref().and(self.role.number());
-        let gives = |place: &&Shard| place.gives.as_ref().map(|gift| gift.to) == number;
-        let mut givers = self
+    fn update_migrations(&mut self) {
+        let number = self.primary.as_ref().and(self.role.shard_number());
+        let is_match =
+            |state: &&Shard| state.migration.as_ref().map(|migration| migration.to) == number;
+        let mut sources = self
             .map
             .shards
             .iter()
             .filter(|_| number.is_some())
-            .filter(gives);
-        let giver = givers.next();
-        self.taker.follow(giver.and_then(|place| {
-            Some(taker::Source {
-                id: place.primary.clone()?,
-                epoch: place.epoch,
-                gift: place.gives.as_ref()?.number,
+            .filter(is_match);
+        let source = sources.next();
+        self.importing.set_source(source.and_then(|state| {
+            Some(importing::ImportSource {
+                id: state.primary.clone()?,
+                epoch: state.epoch,
+                migration: state.migration.as_ref()?.id,
             })
         }));
-        let gift = self.place().and_then(|place| place.gives.as_ref());
-        let to = gift.and_then(|gift| Some((gift.number, self.map.shard(gift.to)?.epoch)));
-        let gives = |giver: &Giver| to.is_some_and(|(gift, epoch)| giver.gives(gift, epoch));
-        if !self.giver.as_ref().is_some_and(gives) {
-            self.giver = None;
+        let migration = self.shard().and_then(|state| state.migration.as_ref());
+        let to = migration
+            .and_then(|migration| Some((migration.id, self.map.shard(migration.to)?.epoch)));
+        let is_match = |source: &Migrating| {
+            to.is_some_and(|(migration, epoch)| source.is_for(migration, epoch))
+        };
+        if !self.migrating.as_ref().is_some_and(is_match) {
+            self.migrating = None;
         }
     }
 
-    fn turn(&mut self, role: Role, now: Duration, data: &mut Data<'_>) {
-        let stays = role.number().is_some() && role.number() == self.role.number();
+    fn change_role(&mut self, role: Role, now: Duration, data: &mut EngineHandle<'_>) {
+        let stays =
+            role.shard_number().is_some() && role.shard_number() == self.role.shard_number();
         if !stays {
-            self.history.whole = false;
+            self.replication.is_complete = false;
         }
         self.role = role;
-        let led = stays && self.primary.is_some();
+        let was_primary = stays && self.primary.is_some();
         self.lease = None;
-        self.yields_until = Duration::ZERO;
-        if !self.ends {
-            self.leaving = Leaving::Not;
+        self.step_down_until = Duration::ZERO;
+        if !self.is_shutting_down {
+            self.handover = Handover::Inactive;
         }
         self.primary = None;
-        self.giver = None;
+        self.migrating = None;
         if let Role::Primary { epoch, .. } = role {
-            let empties = self.place().is_none_or(|place| place.emptied == epoch);
-            if empties || !self.history.whole {
+            let empties = self
+                .shard()
+                .is_none_or(|state| state.emptied_epoch == epoch);
+            if empties || !self.replication.is_complete {
                 data.clear();
-                self.history.whole = false;
+                self.replication.is_complete = false;
             }
-            if !led || !self.history.whole {
-                self.history.backlog.track(true);
+            if !was_primary || !self.replication.is_complete {
+                self.replication.backlog.track_slots(true);
             }
-            let before = self.history.position();
-            self.history.whole = true;
-            self.history.epoch = epoch;
-            let end = self.history.backlog.end();
+            let before = self.replication.position();
+            self.replication.is_complete = true;
+            self.replication.epoch = epoch;
+            let end = self.replication.backlog.end();
             self.primary = Some(Primary::new(&self.settings, before, end, now));
             self.replica.stop();
             return;
         }
-        self.history.backlog.track(false);
+        self.replication.backlog.track_slots(false);
         if let Role::Replica { epoch, .. } = role {
             self.replica.begin(epoch);
         } else {

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn who_queues_or_watches_without_end_loses_the_connection() {
+fn unbounded_multi_or_watch_closes_the_connection() {
     let member = Member::start(LIMITS);
     let keys = format!(" {}", "k".repeat(1000)).repeat(50);
     for (first, reply, command) in [
@@ -11,7 +11,7 @@ fn who_queues_or_watches_without_end_loses_the_connection() {
         ("PING\r\n", "+PONG\r\n", "WATCH"),
     ] {
         let mut client = member.client();
-        ask(&client, first.as_bytes(), reply);
+        assert_reply(&client, first.as_bytes(), reply);
         let request = format!("{command}{keys}\r\n");
         let sent = (0..2000).try_for_each(|_| client.write_all(request.as_bytes()));
         assert!(sent.is_err(), "{command}");
@@ -23,12 +23,12 @@ fn who_queues_or_watches_without_end_loses_the_connection() {
 fn replies_that_other_threads_have_count_until_they_are_dropped() {
     let metrics = Metrics::new(&Registry::new()).unwrap();
     let engine = quorate_cache_core::Settings::default();
-    let mut shard = Shard::new(engine, LIMITS, ([127, 0, 0, 1], 0).into(), metrics);
+    let mut server = Server::new(engine, LIMITS, ([127, 0, 0, 1], 0).into(), metrics);
     let mut lend = || {
-        shard.output = vec![0; 10 << 20];
-        let lent = shard.lend();
-        shard.make_room();
-        assert!(shard.engine.ledger().declared > 10 << 20);
+        server.output = vec![0; 10 << 20];
+        let lent = server.take_output();
+        server.report_growth();
+        assert!(server.engine.memory_usage().external > 10 << 20);
         lent
     };
     let first = lend().unwrap();

@@ -1,20 +1,20 @@
 //! The effects of topic and broker configs.
 
 use super::fetch::{compact, consume, write_keys};
-use super::taken::{at, set, write};
+use super::produce::{at, set, write};
 use super::*;
-use crate::cluster::{Command, Create};
+use crate::cluster::{Command, CreateTopic};
 
 const HOUR: Millis = 3_600_000;
 
-fn setting(name: &str, value: &str) -> NewSetting {
-    NewSetting {
+fn setting(name: &str, value: &str) -> ConfigEntry {
+    ConfigEntry {
         name: name.into(),
         value: Some(value.into()),
     }
 }
 
-fn create(lab: &mut Lab, client: ClientId, settings: Vec<NewSetting>) -> CreatedTopic {
+fn create(lab: &mut Harness, client: ClientId, settings: Vec<ConfigEntry>) -> CreatedTopic {
     let topic = NewTopic {
         name: "new".into(),
         partitions: 1,
@@ -26,28 +26,28 @@ fn create(lab: &mut Lab, client: ClientId, settings: Vec<NewSetting>) -> Created
         topics: vec![topic],
         ..CreateTopicsRequest::default()
     };
-    lab.ask(client, 6, &request).topics.remove(0)
+    lab.request(client, 6, &request).topics.remove(0)
 }
 
 /// A compacted topic with two records of one key, written an hour after the epoch.
-fn compacted(name: &str, value: &str) -> (Lab, ClientId) {
-    let (mut lab, client) = Lab::with_topic();
+fn compacted(name: &str, value: &str) -> (Harness, ClientId) {
+    let (mut lab, client) = Harness::with_topic();
     set(&mut lab, client, "cleanup.policy", "compact");
     set(&mut lab, client, name, value);
-    lab.wait(HOUR);
-    (0..2).for_each(|_| write_keys(&mut lab, client, b"a", Stamp::NONE));
+    lab.advance(HOUR);
+    (0..2).for_each(|_| write_keys(&mut lab, client, b"a", ProducerStamp::NONE));
     (lab, client)
 }
 
-fn records_after(lab: &mut Lab, client: ClientId, time: Millis) -> usize {
-    lab.wait(time);
+fn records_after(lab: &mut Harness, client: ClientId, time: Millis) -> usize {
+    lab.advance(time);
     compact(lab);
     consume(lab, client, 1 << 20).len()
 }
 
 #[test]
 fn ordinary_topic_configs_are_accepted_and_reported() {
-    let (mut lab, client) = Lab::with_topic();
+    let (mut lab, client) = Harness::with_topic();
     let configs = [
         ("cleanup.policy", "compact"),
         ("compression.type", "zstd"),
@@ -63,14 +63,14 @@ fn ordinary_topic_configs_are_accepted_and_reported() {
     let settings = configs.map(|(name, value)| setting(name, value));
     let created = create(&mut lab, client, settings.to_vec());
     let own = created.settings.unwrap().into_iter();
-    let own = own.filter(|one| one.source == Source::TOPIC);
+    let own = own.filter(|one| one.source == ConfigSource::TOPIC);
     let own = own.map(|one| setting(&one.name, &one.value.unwrap()));
     assert_eq!(own.collect::<Vec<_>>(), settings);
 
-    let level = |one: &NewSetting| {
-        Command::Create(Create {
+    let level = |one: &ConfigEntry| {
+        Command::CreateTopic(CreateTopic {
             settings: vec![one.clone()],
-            ..Create::default()
+            ..CreateTopic::default()
         })
         .level()
     };
@@ -91,7 +91,7 @@ fn segment_ms_and_max_compaction_lag_get_a_small_topic_compacted() {
 #[test]
 fn min_compaction_lag_keeps_superseded_records() {
     let (mut lab, client) = compacted("min.compaction.lag.ms", "60000");
-    (0..98).for_each(|_| write_keys(&mut lab, client, b"a", Stamp::NONE));
+    (0..98).for_each(|_| write_keys(&mut lab, client, b"a", ProducerStamp::NONE));
     assert_eq!(records_after(&mut lab, client, 40_000), 100);
     assert!(records_after(&mut lab, client, 40_000) < 30);
 }
@@ -99,9 +99,9 @@ fn min_compaction_lag_keeps_superseded_records() {
 #[test]
 fn the_dirty_ratio_decides_when_compaction_starts() {
     let (mut lab, client) = compacted("segment.ms", "1000");
-    (0..10).for_each(|key| write_keys(&mut lab, client, &[key], Stamp::NONE));
+    (0..10).for_each(|key| write_keys(&mut lab, client, &[key], ProducerStamp::NONE));
     assert_eq!(records_after(&mut lab, client, HOUR), 11);
-    write_keys(&mut lab, client, &[0, 0], Stamp::NONE);
+    write_keys(&mut lab, client, &[0, 0], ProducerStamp::NONE);
     assert_eq!(records_after(&mut lab, client, HOUR), 13);
     set(&mut lab, client, "min.cleanable.dirty.ratio", "0.01");
     assert_eq!(records_after(&mut lab, client, 0), 11);
@@ -109,9 +109,9 @@ fn the_dirty_ratio_decides_when_compaction_starts() {
 
 #[test]
 fn timestamps_outside_the_allowed_range_are_rejected() {
-    let (mut lab, client) = Lab::with_topic();
-    lab.wait(10 * HOUR);
-    let accepts = |lab: &mut Lab, batch| match write(lab, client, batch).error {
+    let (mut lab, client) = Harness::with_topic();
+    lab.advance(10 * HOUR);
+    let accepts = |lab: &mut Harness, batch| match write(lab, client, batch).error {
         ErrorCode::NONE => true,
         ErrorCode::INVALID_TIMESTAMP => false,
         other => panic!("{other}"),
@@ -121,7 +121,7 @@ fn timestamps_outside_the_allowed_range_are_rejected() {
     assert!(!accepts(&mut lab, ahead.clone()));
     assert!(!accepts(
         &mut lab,
-        Batch::first(&ahead).unwrap().with_newest(-1)
+        Batch::parse(&ahead).unwrap().with_max_timestamp(-1)
     ));
     // The machine was suspended for an hour.
     lab.broker.set_clock_skew(HOUR);
@@ -140,18 +140,18 @@ fn timestamps_outside_the_allowed_range_are_rejected() {
 
 #[test]
 fn max_message_bytes_cannot_exceed_the_largest_request() {
-    let (mut lab, client) = Lab::with_topic();
+    let (mut lab, client) = Harness::with_topic();
     let bytes = |bytes: usize| vec![setting("max.message.bytes", &bytes.to_string())];
     let refused = create(&mut lab, client, bytes(5 << 20));
     assert!(refused.message.unwrap().contains("maxRequestBytes"));
     let mut alter = AlterConfigsRequest::default();
-    alter.resources.push(ReplacedResource {
+    alter.resources.push(AlterConfigsResource {
         kind: ResourceKind::TOPIC,
         name: "t".into(),
         settings: bytes(5 << 20),
     });
     assert_eq!(
-        lab.ask(client, 2, &alter).resources[0].error,
+        lab.request(client, 2, &alter).resources[0].error,
         ErrorCode::INVALID_CONFIG
     );
     assert_eq!(
@@ -162,14 +162,14 @@ fn max_message_bytes_cannot_exceed_the_largest_request() {
 
 #[test]
 fn auto_creation_can_be_switched_off_and_is_reported() {
-    let (mut lab, client) = Lab::with_topic();
+    let (mut lab, client) = Harness::with_topic();
     lab.broker.settings.auto_create_topics = false;
     let request = MetadataRequest {
         topics: Some(vec![MetadataRequestTopic::named("new")]),
         ..MetadataRequest::default()
     };
     assert_eq!(
-        lab.ask(client, 9, &request).topics[0].error,
+        lab.request(client, 9, &request).topics[0].error,
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
     assert_eq!(create(&mut lab, client, vec![]).error, ErrorCode::NONE);
@@ -178,7 +178,7 @@ fn auto_creation_can_be_switched_off_and_is_reported() {
         "default.replication.factor",
         "log.segment.bytes",
     ];
-    let broker = AskedResource {
+    let broker = DescribeConfigsResource {
         kind: ResourceKind::BROKER,
         name: "7".into(),
         settings: Some(names.map(Into::into).into()),
@@ -187,7 +187,11 @@ fn auto_creation_can_be_switched_off_and_is_reported() {
         resources: vec![broker],
         ..DescribeConfigsRequest::default()
     };
-    let told = lab.ask(client, 4, &request).resources.remove(0).settings;
-    let values: Vec<_> = told.into_iter().filter_map(|one| one.value).collect();
+    let described = lab
+        .request(client, 4, &request)
+        .resources
+        .remove(0)
+        .settings;
+    let values: Vec<_> = described.into_iter().filter_map(|one| one.value).collect();
     assert_eq!(values, ["false", "1", "4000"]);
 }

@@ -1,48 +1,48 @@
 //! Fetch and ListOffsets over compacted logs and large backlogs.
 
-use super::taken::{at, set, write};
+use super::produce::{at, set, write};
 use super::*;
 
 /// Writes one batch with a 100-byte record for each key.
-pub(super) fn write_keys(lab: &mut Lab, client: ClientId, keys: &[u8], stamp: Stamp) {
+pub(super) fn write_keys(lab: &mut Harness, client: ClientId, keys: &[u8], stamp: ProducerStamp) {
     let records = keys.chunks(1).map(|key| NewRecord {
         timestamp: lab.now,
         key: Some(key),
         value: Some(&[b'v'; 100]),
     });
-    let batch = batch_of(&records.collect::<Vec<_>>(), stamp);
+    let batch = build_batch(&records.collect::<Vec<_>>(), stamp);
     assert_eq!(write(lab, client, batch).error, ErrorCode::NONE);
 }
 
-pub(super) fn compact(lab: &mut Lab) {
+pub(super) fn compact(lab: &mut Harness) {
     // Each call resumes after the partition that was cleaned last.
-    lab.broker.cleaned = None;
+    lab.broker.last_cleaned = None;
     while let Some((id, first)) = lab.broker.begin_clean(lab.now) {
         let mut next = Some(first);
         while let Some(mut clean) = next {
-            let became = clean.run();
-            next = lab.broker.end_clean(id, clean, became, lab.now);
+            let result = clean.run();
+            next = lab.broker.end_clean(id, clean, result, lab.now);
         }
     }
 }
 
 /// Reads like kafkajs, which advances only by the records it receives. Returns their offsets.
-pub(super) fn consume(lab: &mut Lab, client: ClientId, max_bytes: i32) -> Vec<Offset> {
+pub(super) fn consume(lab: &mut Harness, client: ClientId, max_bytes: i32) -> Vec<Offset> {
     let mut offsets: Vec<Offset> = Vec::new();
     loop {
         let (from, before) = (offsets.last().map_or(0, |last| last + 1), offsets.len());
         let mut request = fetch(from, 0);
         request.topics[0].partitions[0].max_bytes = max_bytes;
-        let mut answer = lab.ask(client, 12, &request);
-        let bytes = answer.topics[0].partitions[0].records.take().unwrap();
+        let mut response = lab.request(client, 12, &request);
+        let bytes = response.topics[0].partitions[0].records.take().unwrap();
         let (mut rest, mut next, mut was_empty) = (&bytes[..], from, false);
         while !rest.is_empty() {
-            let batch = Batch::first(rest).unwrap();
-            assert!(batch.head.base_offset <= next, "offsets are contiguous");
-            assert!(!was_empty || batch.head.count > 0, "kafka-go would panic");
+            let batch = Batch::parse(rest).unwrap();
+            assert!(batch.header.base_offset <= next, "offsets are contiguous");
+            assert!(!was_empty || batch.header.count > 0, "kafka-go would panic");
             let records = batch.records().map(|record| record.unwrap().offset);
             offsets.extend(records.filter(|offset| *offset >= from));
-            (next, was_empty) = (batch.head.last_offset() + 1, batch.head.count == 0);
+            (next, was_empty) = (batch.header.last_offset() + 1, batch.header.count == 0);
             rest = &rest[batch.bytes.len()..];
         }
         if offsets.len() == before {
@@ -54,12 +54,12 @@ pub(super) fn consume(lab: &mut Lab, client: ClientId, max_bytes: i32) -> Vec<Of
 #[test]
 fn a_fetch_of_a_compacted_topic_always_reaches_the_next_record() {
     for is_idempotent in [false, true] {
-        let (mut lab, client) = Lab::with_topic();
+        let (mut lab, client) = Harness::with_topic();
         set(&mut lab, client, "cleanup.policy", "compact");
         // The first batch keeps its first record and loses its last.
-        write_keys(&mut lab, client, b"ab", Stamp::NONE);
+        write_keys(&mut lab, client, b"ab", ProducerStamp::NONE);
         for producer in 0..200 {
-            let stamp = Stamp {
+            let stamp = ProducerStamp {
                 producer,
                 epoch: 0,
                 sequence: 0,
@@ -68,7 +68,11 @@ fn a_fetch_of_a_compacted_topic_always_reaches_the_next_record() {
                 &mut lab,
                 client,
                 b"b",
-                if is_idempotent { stamp } else { Stamp::NONE },
+                if is_idempotent {
+                    stamp
+                } else {
+                    ProducerStamp::NONE
+                },
             );
         }
         compact(&mut lab);
@@ -83,15 +87,15 @@ fn a_fetch_of_a_compacted_topic_always_reaches_the_next_record() {
 
 #[test]
 fn a_fetch_with_a_backlog_does_not_wait_for_min_bytes() {
-    let (mut lab, client) = Lab::with_topic();
-    (0..100).for_each(|_| write_keys(&mut lab, client, b"a", Stamp::NONE));
+    let (mut lab, client) = Harness::with_topic();
+    (0..100).for_each(|_| write_keys(&mut lab, client, b"a", ProducerStamp::NONE));
     let mut send = |offset| {
         let mut request = fetch(offset, 500);
         request.min_bytes = 10_000;
         request.topics[0].partitions[0].max_bytes = 10_000;
         lab.send(client, 12, &request);
-        let answer = lab.answer::<FetchRequest>(client, 12)?;
-        Some(answer.topics[0].partitions[0].records.as_ref()?.len())
+        let response = lab.next_response::<FetchRequest>(client, 12)?;
+        Some(response.topics[0].partitions[0].records.as_ref()?.len())
     };
     let bytes = send(0).unwrap();
     assert!((9800..10_000).contains(&bytes), "three segments: {bytes}");
@@ -100,11 +104,11 @@ fn a_fetch_with_a_backlog_does_not_wait_for_min_bytes() {
 
 #[test]
 fn the_max_timestamp_query_ignores_deleted_and_uncommitted_records() {
-    let (mut lab, client) = Lab::with_topic();
+    let (mut lab, client) = Harness::with_topic();
     for time in [3, 9, 4, 7, 7, 5] {
         write(&mut lab, client, at(time));
     }
-    let mut uncommitted = produce("", Stamp::NONE);
+    let mut uncommitted = produce("", ProducerStamp::NONE);
     uncommitted.topics[0].partitions[0].records = Some(at(20).into());
     lab.send(client, 9, &uncommitted);
     let (_, partition) = lab.broker.partition("t", 0).unwrap();
@@ -114,7 +118,7 @@ fn the_max_timestamp_query_ignores_deleted_and_uncommitted_records() {
         (5, Some((5, 5))),
         (6, None),
     ] {
-        partition.start_at(start);
+        partition.advance_start_offset(start);
         let found = partition.find_max_timestamp().unwrap();
         assert_eq!(found.map(|one| (one.offset, one.timestamp)), expected);
     }
@@ -122,18 +126,18 @@ fn the_max_timestamp_query_ignores_deleted_and_uncommitted_records() {
 
 #[test]
 fn topics_are_described_fetched_and_deleted_by_id() {
-    let (mut lab, client) = Lab::with_topic();
-    lab.ask(client, 9, &produce("a", Stamp::NONE));
-    let id = lab.ask(client, 10, &MetadataRequest::default()).topics[0].id;
+    let (mut lab, client) = Harness::with_topic();
+    lab.request(client, 9, &produce("a", ProducerStamp::NONE));
+    let id = lab.request(client, 10, &MetadataRequest::default()).topics[0].id;
     let metadata = MetadataRequest {
         topics: Some(vec![MetadataRequestTopic { id, name: None }]),
         ..MetadataRequest::default()
     };
-    assert_eq!(lab.ask(client, 12, &metadata).topics[0].name, "t");
+    assert_eq!(lab.request(client, 12, &metadata).topics[0].name, "t");
     let mut request = fetch(0, 0);
     request.topics[0].id = id;
     for version in 13..=15 {
-        let topic = lab.ask(client, version, &request).topics.remove(0);
+        let topic = lab.request(client, version, &request).topics.remove(0);
         assert_eq!(topic.id, id);
         assert_eq!(values(topic.partitions[0].records.as_ref().unwrap()), ["a"]);
     }
@@ -141,15 +145,15 @@ fn topics_are_described_fetched_and_deleted_by_id() {
         topics: vec![DeleteTopic { name: None, id }],
         ..DeleteTopicsRequest::default()
     };
-    let deleted = lab.ask(client, 6, &delete).topics.remove(0);
+    let deleted = lab.request(client, 6, &delete).topics.remove(0);
     assert_eq!(
         (deleted.error, deleted.name),
         (ErrorCode::NONE, Some("t".into()))
     );
     let errors = [
-        lab.ask(client, 6, &delete).topics[0].error,
-        lab.ask(client, 12, &metadata).topics[0].error,
-        lab.ask(client, 15, &request).topics[0].partitions[0].error,
+        lab.request(client, 6, &delete).topics[0].error,
+        lab.request(client, 12, &metadata).topics[0].error,
+        lab.request(client, 15, &request).topics[0].partitions[0].error,
     ];
     assert_eq!(errors, [ErrorCode::UNKNOWN_TOPIC_ID; 3]);
 }

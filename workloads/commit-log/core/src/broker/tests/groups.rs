@@ -3,7 +3,7 @@
 use super::*;
 
 /// Joins, and rejoins with the assigned member id.
-pub(super) fn join(lab: &mut Lab, client: ClientId) -> JoinGroupRequest {
+pub(super) fn join(lab: &mut Harness, client: ClientId) -> JoinGroupRequest {
     // A subscription to `t`.
     let protocol = JoinProtocol {
         name: "range".into(),
@@ -13,11 +13,11 @@ pub(super) fn join(lab: &mut Lab, client: ClientId) -> JoinGroupRequest {
         group: "g".into(),
         session_timeout_ms: 1000,
         rebalance_timeout_ms: 3000,
-        kind: "consumer".into(),
+        protocol_type: "consumer".into(),
         protocols: vec![protocol],
         ..JoinGroupRequest::default()
     };
-    let named = lab.ask(client, 7, &request);
+    let named = lab.request(client, 7, &request);
     assert_eq!(named.error, ErrorCode::MEMBER_ID_REQUIRED);
     let request = JoinGroupRequest {
         member: named.member,
@@ -27,32 +27,36 @@ pub(super) fn join(lab: &mut Lab, client: ClientId) -> JoinGroupRequest {
     request
 }
 
-pub(super) fn heartbeat(lab: &mut Lab, client: ClientId, joined: &JoinGroupAnswer) -> ErrorCode {
+pub(super) fn heartbeat(
+    lab: &mut Harness,
+    client: ClientId,
+    joined: &JoinGroupResponse,
+) -> ErrorCode {
     let request = HeartbeatRequest {
         group: "g".into(),
         generation: joined.generation,
         member: joined.member.clone(),
         instance: None,
     };
-    lab.ask(client, 4, &request).error
+    lab.request(client, 4, &request).error
 }
 
 #[test]
-fn members_share_the_work_and_begin_anew_when_one_goes() {
-    let (mut lab, _) = Lab::with_groups();
+fn a_group_rebalances_when_a_member_expires() {
+    let (mut lab, _) = Harness::with_groups();
     let (a, b) = (lab.broker.connect(), lab.broker.connect());
     let first = join(&mut lab, a);
     join(&mut lab, b);
-    lab.wait(100);
-    let joined = [a, b].map(|client| lab.answer::<JoinGroupRequest>(client, 7).unwrap());
+    lab.advance(100);
+    let joined = [a, b].map(|client| lab.next_response::<JoinGroupRequest>(client, 7).unwrap());
     let leads = usize::from(joined[1].leader == joined[1].member);
     assert_eq!((joined[0].generation, joined[leads].members.len()), (1, 2));
     assert_eq!(joined[1 - leads].members, []);
     let clients = [a, b];
     for at in [1 - leads, leads] {
-        let part = |joined: &JoinGroupAnswer| Assignment {
+        let part = |joined: &JoinGroupResponse| Assignment {
             member: joined.member.clone(),
-            part: joined.member.clone().into(),
+            assignment: joined.member.clone().into(),
         };
         let request = SyncGroupRequest {
             group: "g".into(),
@@ -64,20 +68,20 @@ fn members_share_the_work_and_begin_anew_when_one_goes() {
         lab.send(clients[at], 5, &request);
     }
     assert_eq!(
-        lab.answer::<SyncGroupRequest>(a, 5),
+        lab.next_response::<SyncGroupRequest>(a, 5),
         None,
         "the generation is not stored yet"
     );
     lab.flush();
     for (client, joined) in clients.iter().zip(&joined) {
-        let answer = lab.answer::<SyncGroupRequest>(*client, 5).unwrap();
-        assert_eq!(answer.part, joined.member.as_bytes());
+        let response = lab.next_response::<SyncGroupRequest>(*client, 5).unwrap();
+        assert_eq!(response.assignment, joined.member.as_bytes());
         assert_eq!(heartbeat(&mut lab, *client, joined), ErrorCode::NONE);
     }
     // The second member's session expires, and the group rebalances.
-    lab.wait(900);
+    lab.advance(900);
     assert_eq!(heartbeat(&mut lab, a, &joined[0]), ErrorCode::NONE);
-    lab.wait(100);
+    lab.advance(100);
     assert_eq!(
         heartbeat(&mut lab, a, &joined[0]),
         ErrorCode::REBALANCE_IN_PROGRESS
@@ -86,7 +90,7 @@ fn members_share_the_work_and_begin_anew_when_one_goes() {
         heartbeat(&mut lab, b, &joined[1]),
         ErrorCode::UNKNOWN_MEMBER_ID
     );
-    let again = lab.ask(a, 7, &first);
+    let again = lab.request(a, 7, &first);
     assert_eq!((again.generation, again.members.len()), (2, 1));
     assert_eq!(
         heartbeat(&mut lab, a, &joined[0]),
@@ -101,18 +105,18 @@ fn members_share_the_work_and_begin_anew_when_one_goes() {
         members: vec![leaving],
         ..LeaveGroupRequest::default()
     };
-    assert_eq!(lab.ask(a, 5, &leave).members[0].error, ErrorCode::NONE);
+    assert_eq!(lab.request(a, 5, &leave).members[0].error, ErrorCode::NONE);
     commit(&mut lab, a, "g", 1, 0);
     let groups = vec!["g".into()];
-    let deleted = lab.ask(a, 2, &DeleteGroupsRequest { groups });
+    let deleted = lab.request(a, 2, &DeleteGroupsRequest { groups });
     assert_eq!(deleted.groups[0].error, ErrorCode::NONE);
-    lab.wait(0);
+    lab.advance(0);
     assert!(lab.broker.groups.is_empty());
 }
 
 #[test]
-fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
-    let (mut lab, client) = Lab::with_groups();
+fn committed_offsets_survive_a_power_loss() {
+    let (mut lab, client) = Harness::with_groups();
     let partition = CommitPartition {
         index: 1,
         offset: 42,
@@ -134,13 +138,13 @@ fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
     };
     lab.send(client, 8, &request);
     assert_eq!(
-        lab.answer::<OffsetCommitRequest>(client, 8),
+        lab.next_response::<OffsetCommitRequest>(client, 8),
         None,
         "the commit is not flushed yet"
     );
     lab.flush();
-    let answer = lab.answer::<OffsetCommitRequest>(client, 8).unwrap();
-    let errors = answer.topics[0]
+    let response = lab.next_response::<OffsetCommitRequest>(client, 8).unwrap();
+    let errors = response.topics[0]
         .partitions
         .iter()
         .map(|partition| partition.error);
@@ -149,10 +153,10 @@ fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
         [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]
     );
     lab.disk.crash(&mut fastrand::Rng::with_seed(1));
-    let mut lab = lab.again();
+    let mut lab = lab.restart();
     let client = lab.broker.connect();
     for version in [7, 8] {
-        let group = OffsetGroup {
+        let group = OffsetFetchGroup {
             group: "g".into(),
             topics: None,
         };
@@ -161,11 +165,11 @@ fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
             groups: vec![group],
             ..OffsetFetchRequest::default()
         };
-        let mut answer = lab.ask(client, version, &request);
-        let topics = answer
+        let mut response = lab.request(client, version, &request);
+        let topics = response
             .groups
             .pop()
-            .map_or(answer.topics, |group| group.topics);
+            .map_or(response.topics, |group| group.topics);
         let found = &topics[0].partitions[0];
         assert_eq!((topics.len(), found.index, found.offset), (1, 1, 42));
         assert_eq!(found.metadata.as_deref(), Some("here"));
@@ -173,7 +177,13 @@ fn a_group_goes_on_where_it_was_also_after_a_power_loss() {
 }
 
 /// Commits an offset for partition 0, with metadata of this length.
-fn commit(lab: &mut Lab, client: ClientId, group: &str, offset: Offset, left: usize) -> ErrorCode {
+fn commit(
+    lab: &mut Harness,
+    client: ClientId,
+    group: &str,
+    offset: Offset,
+    left: usize,
+) -> ErrorCode {
     let partition = CommitPartition {
         offset,
         metadata: Some("m".repeat(left)),
@@ -188,12 +198,12 @@ fn commit(lab: &mut Lab, client: ClientId, group: &str, offset: Offset, left: us
         topics: vec![topic],
         ..OffsetCommitRequest::default()
     };
-    lab.ask(client, 8, &request).topics[0].partitions[0].error
+    lab.request(client, 8, &request).topics[0].partitions[0].error
 }
 
 #[test]
-fn outdated_offsets_go_and_the_last_ones_stay() {
-    let (mut lab, client) = Lab::with_groups();
+fn the_offsets_topic_is_compacted() {
+    let (mut lab, client) = Harness::with_groups();
     for offset in 0..300 {
         for group in ["a", "b", "c"] {
             commit(&mut lab, client, group, offset, 4000);
@@ -202,22 +212,22 @@ fn outdated_offsets_go_and_the_last_ones_stay() {
     while let Some((id, first)) = lab.broker.begin_clean(lab.now) {
         let mut next = Some(first);
         while let Some(mut clean) = next {
-            let became = clean.run();
-            next = lab.broker.end_clean(id, clean, became, lab.now);
+            let result = clean.run();
+            next = lab.broker.end_clean(id, clean, result, lab.now);
         }
     }
     let kept = lab.disk.size(Path::new("topics")).unwrap();
     assert!(kept < 100_000, "{kept}");
     lab.disk.kill();
-    let lab = lab.again();
+    let lab = lab.restart();
     let last = lab.broker.offsets.values().flat_map(BTreeMap::values);
     let last: Vec<_> = last.map(|committed| committed.offset).collect();
     assert_eq!(last, [299; 3]);
 }
 
 #[test]
-fn when_offsets_take_too_much_those_that_are_there_still_move() {
-    let (mut lab, client) = Lab::with_groups();
+fn existing_offsets_can_be_updated_at_the_memory_limit() {
+    let (mut lab, client) = Harness::with_groups();
     let mut commits = (0..3000).map(|number| {
         let group = format!("{number:030000}");
         commit(&mut lab, client, &group, 1, 4000)
@@ -229,9 +239,9 @@ fn when_offsets_take_too_much_those_that_are_there_still_move() {
 }
 
 #[test]
-fn when_members_take_too_much_no_more_come_until_some_are_gone() {
-    let (mut lab, _) = Lab::with_groups();
-    let comes = |lab: &mut Lab, number: usize| {
+fn new_members_are_rejected_at_the_memory_limit() {
+    let (mut lab, _) = Harness::with_groups();
+    let comes = |lab: &mut Harness, number: usize| {
         let protocol = JoinProtocol {
             name: "range".into(),
             metadata: vec![0; 1 << 20].into(),
@@ -244,25 +254,25 @@ fn when_members_take_too_much_no_more_come_until_some_are_gone() {
         };
         let client = lab.broker.connect();
         lab.send(client, 3, &request);
-        let refused = lab.answer::<JoinGroupRequest>(client, 3);
-        refused.map(|answer| answer.error)
+        let refused = lab.next_response::<JoinGroupRequest>(client, 3);
+        refused.map(|response| response.error)
     };
     let refused = (0..40).find_map(|number| Some((number, comes(&mut lab, number)?)));
     assert_eq!(refused, Some((32, ErrorCode::GROUP_MAX_SIZE_REACHED)));
-    lab.wait(100);
-    lab.wait(1000);
+    lab.advance(100);
+    lab.advance(1000);
     assert_eq!(comes(&mut lab, 0), None);
 }
 
 #[test]
-fn what_is_asked_of_groups_again_and_again_is_told_once() {
-    let (mut lab, client) = Lab::with_groups();
+fn duplicate_group_entries_get_one_result() {
+    let (mut lab, client) = Harness::with_groups();
     commit(&mut lab, client, "g", 1, 4000);
-    let topic = OffsetTopic {
+    let topic = TopicPartitions {
         name: "t".into(),
         partitions: vec![0; 5],
     };
-    let group = OffsetGroup {
+    let group = OffsetFetchGroup {
         group: "g".into(),
         topics: Some(vec![topic; 5]),
     };
@@ -270,19 +280,19 @@ fn what_is_asked_of_groups_again_and_again_is_told_once() {
         groups: vec![group; 5],
         ..OffsetFetchRequest::default()
     };
-    let groups = lab.ask(client, 8, &request).groups;
+    let groups = lab.request(client, 8, &request).groups;
     let topics = groups.iter().flat_map(|group| &group.topics);
     assert_eq!(topics.flat_map(|topic| &topic.partitions).count(), 1);
     let request = DescribeGroupsRequest {
         groups: vec!["g".into(); 5],
         ..DescribeGroupsRequest::default()
     };
-    assert_eq!(lab.ask(client, 5, &request).groups.len(), 1);
+    assert_eq!(lab.request(client, 5, &request).groups.len(), 1);
 }
 
 #[test]
 fn a_new_coordinator_continues_the_generation() {
-    let (mut lab, client) = Lab::with_groups();
+    let (mut lab, client) = Harness::with_groups();
     let protocols = ["range", "roundrobin"].map(|name| JoinProtocol {
         name: name.into(),
         metadata: Bytes::from_static(b"topics"),
@@ -291,41 +301,44 @@ fn a_new_coordinator_continues_the_generation() {
         group: "g".into(),
         session_timeout_ms: 1000,
         instance: Some("static".into()),
-        kind: "consumer".into(),
+        protocol_type: "consumer".into(),
         protocols: protocols.into(),
         ..JoinGroupRequest::default()
     };
     lab.send(client, 9, &join);
-    lab.wait(100);
-    let first = lab.answer::<JoinGroupRequest>(client, 9).unwrap();
-    let sync = |joined: &JoinGroupAnswer, part: &'static [u8]| SyncGroupRequest {
+    lab.advance(100);
+    let first = lab.next_response::<JoinGroupRequest>(client, 9).unwrap();
+    let sync = |joined: &JoinGroupResponse, part: &'static [u8]| SyncGroupRequest {
         group: "g".into(),
         generation: joined.generation,
         member: joined.member.clone(),
         assignments: vec![Assignment {
             member: joined.member.clone(),
-            part: Bytes::from_static(part),
+            assignment: Bytes::from_static(part),
         }],
         ..SyncGroupRequest::default()
     };
-    lab.ask(client, 5, &sync(&first, b"assigned"));
-    let restart = |lab: Lab| {
+    lab.request(client, 5, &sync(&first, b"assigned"));
+    let restart = |lab: Harness| {
         lab.disk.crash(&mut fastrand::Rng::with_seed(1));
-        let mut lab = lab.again();
+        let mut lab = lab.restart();
         let client = lab.broker.connect();
         (lab, client)
     };
 
     let (mut lab, client) = restart(lab);
-    lab.wait(900);
+    lab.advance(900);
     assert_eq!(heartbeat(&mut lab, client, &first), ErrorCode::NONE);
     // The static member restarts: it gets a new id, and its assignment without a rebalance.
-    let second = lab.ask(client, 9, &join);
+    let second = lab.request(client, 9, &join);
     assert_eq!(
         (second.generation, second.skip_assignment),
         (first.generation, true)
     );
-    assert_eq!(lab.ask(client, 5, &sync(&second, b"")).part, "assigned");
+    assert_eq!(
+        lab.request(client, 5, &sync(&second, b"")).assignment,
+        "assigned"
+    );
 
     let (mut lab, client) = restart(lab);
     assert_eq!(
@@ -334,7 +347,7 @@ fn a_new_coordinator_continues_the_generation() {
     );
     assert_eq!(heartbeat(&mut lab, client, &second), ErrorCode::NONE);
     // Its session expires, and a tombstone removes the group.
-    lab.wait(1000);
+    lab.advance(1000);
     lab.flush();
     assert!(restart(lab).0.broker.groups.is_empty());
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::*;
 
-impl Lab {
+impl Harness {
     /// Runs all due scrubs. Returns the bytes verified and whether corruption was found.
     fn scrub(&mut self) -> (u64, bool) {
         let mut verified = 0;
@@ -29,11 +29,11 @@ impl Lab {
 }
 
 /// A topic whose first partition has several segments, and their total size.
-fn with_segments() -> (Lab, ClientId, u64) {
-    let (mut lab, client) = Lab::with_topic();
+fn with_segments() -> (Harness, ClientId, u64) {
+    let (mut lab, client) = Harness::with_topic();
     for number in 0..60 {
         let text = format!("{number:500}");
-        lab.ask(client, 9, &produce(&text, Stamp::NONE));
+        lab.request(client, 9, &produce(&text, ProducerStamp::NONE));
     }
     let (_, partition) = lab.broker.partition("t", 0).unwrap();
     let bytes = partition.log().unwrap().bytes();
@@ -42,22 +42,22 @@ fn with_segments() -> (Lab, ClientId, u64) {
 }
 
 #[test]
-fn a_flipped_bit_is_found_before_anybody_reads_it_and_nothing_is_cut() {
+fn a_scrub_finds_a_flipped_bit_and_truncates_nothing() {
     let (mut lab, client, bytes) = with_segments();
     assert_eq!(lab.scrub(), (bytes, false));
     assert_eq!(lab.scrub(), (0, false), "it was only just verified");
     let segments = lab.segments();
-    let sizes = |lab: &Lab| {
+    let sizes = |lab: &Harness| {
         let sizes = segments.iter().map(|one| lab.disk.size(one).unwrap());
         sizes.collect::<Vec<_>>()
     };
     let before = sizes(&lab);
     assert!(lab.disk.flip(&segments[3], 700, 5));
     assert_eq!(lab.fetch(client, 59).error, ErrorCode::NONE);
-    lab.wait(Lab::settings().scrub_every + 1);
+    lab.advance(Harness::settings().scrub_interval + 1);
     let (verified, is_damaged) = lab.scrub();
     assert!(is_damaged && verified < bytes, "{verified}");
-    let faults = lab.broker.faults();
+    let faults = lab.broker.offline_replicas();
     let faults: Vec<_> = faults
         .map(|(_, index, why)| (index, why.to_string()))
         .collect();
@@ -71,22 +71,22 @@ fn a_flipped_bit_is_found_before_anybody_reads_it_and_nothing_is_cut() {
 }
 
 #[test]
-fn a_sector_that_cannot_be_read_takes_the_partition_out_of_use() {
+fn an_unreadable_sector_takes_the_partition_offline() {
     let (mut lab, client, _) = with_segments();
     let segments = lab.segments();
-    assert!(lab.disk.spoil(&segments[3], 700));
+    assert!(lab.disk.mark_bad_sector(&segments[3], 700));
     assert_eq!(lab.fetch(client, 59).error, ErrorCode::NONE);
     assert!(lab.scrub().1);
     assert_eq!(lab.fetch(client, 59).error, ErrorCode::KAFKA_STORAGE_ERROR);
 }
 
 #[test]
-fn what_goes_while_it_is_verified_is_no_damage() {
+fn a_segment_deleted_during_a_scrub_is_not_corruption() {
     let (mut lab, _, bytes) = with_segments();
     let (id, mut scrub) = lab.broker.begin_scrub(lab.now).unwrap();
     let (_, partition) = lab.broker.partition("t", 0).unwrap();
-    let all = partition.log().unwrap().end();
-    partition.start_at(all / 2);
+    let all = partition.log().unwrap().end_offset();
+    partition.advance_start_offset(all / 2);
     scrub.run();
     assert_eq!(scrub.bytes(), 0, "the file is gone");
     let found = lab.broker.end_scrub(id, &scrub, lab.now);

@@ -1,34 +1,34 @@
 //! Commands that change an existing topic: configs, partition count and leader elections.
 
 use quorate_kafka::ErrorCode;
-use quorate_kafka::apis::NewSetting;
+use quorate_kafka::apis::ConfigEntry;
 
-use super::apply::{NOTHING, Outcome, refuse};
-use super::{Keepers, State};
+use super::apply::{NO_CHANGE, Outcome, refuse};
+use super::{ClusterMetadata, PartitionState};
 
 quorate_kafka::message! {
     /// Changes a topic's configs.
-    struct Alter {
+    struct AlterTopic {
         /// The topic id.
         topic: u128,
         /// The configs to change. One without a value is reset to its default.
-        settings: Vec<NewSetting>,
+        settings: Vec<ConfigEntry>,
         /// Whether all other configs are reset.
         replaces: bool,
         /// The new `min.insync.replicas`; 0 leaves it unchanged.
-        least_in_sync: i32,
+        min_isr: i32,
     }
 
     /// Adds partitions to a topic.
-    struct Grow {
+    struct AddPartitions {
         /// The topic id.
         topic: u128,
         /// The new total partition count.
         partitions: i32,
         /// The limit on replicas per broker.
-        most_on_broker: i32,
+        max_partitions_per_broker: i32,
         /// Validate without applying.
-        only_validates: bool,
+        validate_only: bool,
     }
 
     /// The partition of a leader election.
@@ -40,10 +40,10 @@ quorate_kafka::message! {
     }
 }
 
-impl Alter {
+impl AlterTopic {
     /// The configs that result from applying this change to `settings`.
-    pub fn applied(&self, settings: &[NewSetting]) -> Vec<NewSetting> {
-        let is_changed = |one: &&NewSetting| self.settings.iter().any(|new| new.name == one.name);
+    pub fn applied(&self, settings: &[ConfigEntry]) -> Vec<ConfigEntry> {
+        let is_changed = |one: &&ConfigEntry| self.settings.iter().any(|new| new.name == one.name);
         let kept = settings
             .iter()
             .filter(|one| !self.replaces && !is_changed(one));
@@ -52,70 +52,73 @@ impl Alter {
     }
 }
 
-impl State {
-    pub(super) fn alter(&mut self, alter: &Alter) -> Result<i64, Outcome> {
+impl ClusterMetadata {
+    pub(super) fn alter(&mut self, alter: &AlterTopic) -> Result<i64, Outcome> {
         let mut topics = self.topics.values_mut();
         let Some(topic) = topics.find(|known| known.id == alter.topic) else {
             return no_topic();
         };
         topic.settings = alter.applied(&topic.settings);
-        if alter.least_in_sync > 0 {
-            topic.wanted_in_sync = alter.least_in_sync.clamp(1, topic.replicas);
-            topic.least_in_sync = topic.least_in_sync.min(topic.wanted_in_sync);
+        if alter.min_isr > 0 {
+            topic.target_min_isr = alter.min_isr.clamp(1, topic.replicas);
+            topic.min_isr = topic.min_isr.min(topic.target_min_isr);
         }
         // Brokers apply a partition's state only if its revision has changed.
         topic
             .partitions
             .iter_mut()
             .for_each(|one| one.revision += 1);
-        topic.demand();
-        self.settle();
+        topic.raise_min_isr();
+        self.elect_leaders();
         Ok(0)
     }
 
-    pub(super) fn grow(&mut self, grow: &Grow) -> Result<i64, Outcome> {
+    pub(super) fn add_partitions(&mut self, grow: &AddPartitions) -> Result<i64, Outcome> {
         let topic = self.topics.values().find(|known| known.id == grow.topic);
         let Some(topic) = topic else {
             return no_topic();
         };
         let more = (grow.partitions.max(0) as usize).saturating_sub(topic.partitions.len());
         if more == 0 {
-            return NOTHING;
+            return NO_CHANGE;
         }
         let replicas = (topic.replicas as usize).min(self.loads().len());
-        let most = grow.most_on_broker;
-        let Some(placed) = self.place(more, replicas, most as usize) else {
-            let why = format!("a broker can host at most {most} partitions");
+        let max = grow.max_partitions_per_broker;
+        let Some(placed) = self.place(more, replicas, max as usize) else {
+            let why = format!("a broker can host at most {max} partitions");
             return refuse(ErrorCode::INVALID_PARTITIONS, why);
         };
-        if grow.only_validates {
-            return NOTHING;
+        if grow.validate_only {
+            return NO_CHANGE;
         }
         let mut topics = self.topics.values_mut();
         if let Some(topic) = topics.find(|known| known.id == grow.topic) {
             topic.partitions.extend(placed);
         }
-        self.settle();
+        self.elect_leaders();
         Ok(0)
     }
 
-    pub(super) fn elect(&mut self, elect: &Elect) -> Result<i64, Outcome> {
+    pub(super) fn elect_preferred(&mut self, elect: &Elect) -> Result<i64, Outcome> {
         let live = self.brokers.iter().filter(|(_, member)| !member.is_fenced);
         let live: Vec<_> = live.map(|(broker, _)| *broker).collect();
-        let Some((keepers, _)) = self.keepers_mut(elect.topic, elect.index) else {
+        let Some((partition_state, _)) = self.partition_mut(elect.topic, elect.index) else {
             return no_topic();
         };
-        let first = keepers.replicas.first().copied();
-        let first = first.unwrap_or(Keepers::NOBODY);
-        if keepers.leader == first {
-            return refuse(ErrorCode::ELECTION_NOT_NEEDED, format!("broker {first} is already the leader"));
+        let first = partition_state.replicas.first().copied();
+        let first = first.unwrap_or(PartitionState::NO_LEADER);
+        if partition_state.leader == first {
+            return refuse(
+                ErrorCode::ELECTION_NOT_NEEDED,
+                format!("broker {first} is already the leader"),
+            );
         }
-        if !keepers.in_sync.contains(&first) || !live.contains(&first) {
+        if !partition_state.isr.contains(&first) || !live.contains(&first) {
             let why = format!("broker {first} is fenced or not in the ISR");
             return refuse(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE, why);
         }
-        keepers.abdicate(keepers.leader);
-        self.settle();
+        partition_state.revoke_leadership(partition_state.leader);
+        self.elect_leaders();
         Ok(0)
     }
 
@@ -123,33 +126,33 @@ impl State {
     pub(super) fn elect_unclean(&mut self, elect: &Elect) -> Result<i64, Outcome> {
         let live = self.brokers.iter().filter(|(_, member)| !member.is_fenced);
         let live: Vec<_> = live.map(|(broker, _)| *broker).collect();
-        let Some((keepers, _)) = self.keepers_mut(elect.topic, elect.index) else {
+        let Some((partition_state, _)) = self.partition_mut(elect.topic, elect.index) else {
             return no_topic();
         };
-        if keepers.leader != Keepers::NOBODY {
-            let why = format!("broker {} leads the partition", keepers.leader);
+        if partition_state.leader != PartitionState::NO_LEADER {
+            let why = format!("broker {} leads the partition", partition_state.leader);
             return refuse(ErrorCode::ELECTION_NOT_NEEDED, why);
         }
         // Reversed, so that the earlier replica wins a tie.
-        let candidates = keepers
+        let candidates = partition_state
             .replicas
             .iter()
             .rev()
             .filter(|one| live.contains(one));
-        let extent = |broker: &&i32| {
-            keepers
-                .unproven
+        let log_end = |broker: &&i32| {
+            partition_state
+                .unverified
                 .get(*broker)
                 .map(|one| (one.last_epoch, one.end))
         };
-        let Some(leader) = candidates.max_by_key(extent).copied() else {
+        let Some(leader) = candidates.max_by_key(log_end).copied() else {
             let why = "no replica of the partition is alive".into();
             return refuse(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
         };
-        keepers.in_sync = [leader].into();
-        keepers.stand_by.clear();
-        keepers.unproven.clear();
-        self.settle();
+        partition_state.isr = [leader].into();
+        partition_state.elr.clear();
+        partition_state.unverified.clear();
+        self.elect_leaders();
         Ok(0)
     }
 }
@@ -163,23 +166,23 @@ fn no_topic() -> Result<i64, Outcome> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{first, state, sync_all};
-    use super::super::{Command, Presence};
+    use super::super::tests::{first_partition, state, sync_all};
+    use super::super::{BrokerSession, Command};
     use super::*;
 
-    fn set(name: &str, value: Option<&str>) -> NewSetting {
-        NewSetting {
+    fn set(name: &str, value: Option<&str>) -> ConfigEntry {
+        ConfigEntry {
             name: name.into(),
             value: value.map(Into::into),
         }
     }
 
     #[test]
-    fn what_is_not_named_stays_unless_all_is_replaced() {
+    fn unnamed_configs_are_kept_unless_all_are_replaced() {
         let before = [set("a", Some("1")), set("b", Some("2"))];
-        let mut alter = Alter {
+        let mut alter = AlterTopic {
             settings: vec![set("b", None), set("c", Some("3"))],
-            ..Alter::default()
+            ..AlterTopic::default()
         };
         let after = [set("a", Some("1")), set("c", Some("3"))];
         assert_eq!(alter.applied(&before), after);
@@ -188,53 +191,53 @@ mod tests {
     }
 
     #[test]
-    fn fewer_in_sync_are_enough_at_once_and_more_as_soon_as_there_are_as_many() {
+    fn min_isr_drops_at_once_and_rises_when_the_isr_allows() {
         let mut state = state(3, 3, 2);
-        let alter = |state: &mut State, least_in_sync| {
+        let alter = |state: &mut ClusterMetadata, min_isr| {
             let revision = state.topics["t"].partitions[0].revision;
-            let alter = Alter {
+            let alter = AlterTopic {
                 topic: 7,
-                least_in_sync,
-                ..Alter::default()
+                min_isr,
+                ..AlterTopic::default()
             };
-            assert_eq!(state.apply(Command::Alter(alter)), Outcome::default());
+            assert_eq!(state.apply(Command::AlterTopic(alter)), Outcome::default());
             let topic = &state.topics["t"];
             assert!(
                 topic.partitions[0].revision > revision,
                 "leaders must see a new revision"
             );
-            topic.least_in_sync
+            topic.min_isr
         };
         for broker in 1..3 {
-            let presence = Presence { broker, session: 1 };
+            let presence = BrokerSession { broker, session: 1 };
             state.apply(Command::Fence(presence));
         }
-        assert_eq!(first(&state).1, [0]);
-        assert!(!first(&state).2.is_empty());
+        assert_eq!(first_partition(&state).1, [0]);
+        assert!(!first_partition(&state).2.is_empty());
         assert_eq!(alter(&mut state, 1), 1);
-        let keepers = &state.topics["t"].partitions[0];
+        let partition_state = &state.topics["t"].partitions[0];
         assert!(
-            keepers.has_rivals(1),
+            partition_state.has_candidates_outside_isr(1),
             "the leader must clear the ELR before it acknowledges anything"
         );
         assert_eq!(alter(&mut state, 2), 1, "raising it now would block writes");
         for broker in 1..3 {
-            let presence = Presence { broker, session: 1 };
-            state.apply(Command::Return(presence));
+            let presence = BrokerSession { broker, session: 1 };
+            state.apply(Command::Unfence(presence));
         }
         (0..6).for_each(|index| sync_all(&mut state, index));
-        assert_eq!(state.topics["t"].least_in_sync, 2);
+        assert_eq!(state.topics["t"].min_isr, 2);
     }
 
     #[test]
-    fn a_topic_grows_by_partitions_that_have_leaders_and_asking_twice_changes_nothing() {
+    fn adding_partitions_elects_leaders_and_is_idempotent() {
         let mut state = state(3, 3, 2);
-        let grow = |partitions, most_on_broker| {
-            Command::Grow(Grow {
+        let grow = |partitions, max_partitions_per_broker| {
+            Command::AddPartitions(AddPartitions {
                 topic: 7,
                 partitions,
-                most_on_broker,
-                only_validates: false,
+                max_partitions_per_broker,
+                validate_only: false,
             })
         };
         let refused = state.apply(grow(9, 8));
@@ -243,27 +246,31 @@ mod tests {
             assert_eq!(state.apply(grow(9, 9)), Outcome::default());
             let partitions = &state.topics["t"].partitions;
             assert_eq!(partitions.len(), 9);
-            assert!(partitions.iter().all(|one| one.leader != Keepers::NOBODY));
+            assert!(
+                partitions
+                    .iter()
+                    .all(|one| one.leader != PartitionState::NO_LEADER)
+            );
         }
     }
 
     #[test]
-    fn the_first_replica_leads_again_when_it_has_everything() {
+    fn a_preferred_election_needs_the_replica_in_the_isr() {
         let mut state = state(3, 3, 2);
-        let (leader, ..) = first(&state);
-        let presence = Presence {
+        let (leader, ..) = first_partition(&state);
+        let presence = BrokerSession {
             broker: leader,
             session: 1,
         };
-        let elect = || Command::Elect(Elect { topic: 7, index: 0 });
+        let elect = || Command::ElectPreferred(Elect { topic: 7, index: 0 });
         assert_eq!(state.apply(elect()).error, ErrorCode::ELECTION_NOT_NEEDED);
         state.apply(Command::Fence(presence.clone()));
-        assert_ne!(first(&state).0, leader);
-        state.apply(Command::Return(presence));
+        assert_ne!(first_partition(&state).0, leader);
+        state.apply(Command::Unfence(presence));
         let refused = state.apply(elect());
         assert_eq!(refused.error, ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE);
         sync_all(&mut state, 0);
         assert_eq!(state.apply(elect()), Outcome::default());
-        assert_eq!(first(&state).0, leader);
+        assert_eq!(first_partition(&state).0, leader);
     }
 }

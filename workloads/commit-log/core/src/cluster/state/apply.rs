@@ -4,9 +4,12 @@
 use std::collections::BTreeMap;
 
 use quorate_kafka::ErrorCode;
-use quorate_kafka::apis::NewSetting;
+use quorate_kafka::apis::ConfigEntry;
 
-use super::{Alter, Elect, Extent, Grow, Keepers, Member, PRODUCER_IDS, Size, State, Topic};
+use super::{
+    AddPartitions, AlterTopic, BrokerRegistration, ClusterMetadata, Elect, LogEnd,
+    PRODUCER_ID_BLOCK_SIZE, PartitionState, TargetSize, Topic,
+};
 use crate::cluster::wire::choice;
 use crate::planted::planted;
 use crate::settings::UNFLUSHED;
@@ -17,29 +20,29 @@ choice! {
         /// Registers a broker process.
         1 Register(Register),
         /// Fences a broker: it loses its leaderships and moves from each ISR to the ELR.
-        2 Fence(Presence),
+        2 Fence(BrokerSession),
         /// Unfences a broker.
-        3 Return(Presence),
+        3 Unfence(BrokerSession),
         /// Creates a topic.
-        4 Create(Create),
+        4 CreateTopic(CreateTopic),
         /// Deletes a topic.
-        5 Delete(Delete),
+        5 DeleteTopic(Delete),
         /// A leader changes the ISR (Kafka's AlterPartition).
-        6 Sync(Sync),
+        6 AlterIsr(AlterIsr),
         /// A broker reports a corrupt or failed replica.
-        7 Forfeit(Forfeit),
+        7 ReplicaFailed(ReplicaFailed),
         /// Allocates a block of producer ids.
-        8 TakeProducerIds(TakeProducerIds),
+        8 AllocateProducerIds(AllocateProducerIds),
         /// Bootstraps the metadata with the first broker's standalone state. Every other command is refused before this one.
-        9 Begin(State),
+        9 Bootstrap(ClusterMetadata),
         /// Sets the target broker count and starts the reassignments.
-        10 Resize(Size),
+        10 Resize(TargetSize),
         /// Changes a topic's configs.
-        11 Alter(Alter),
+        11 AlterTopic(AlterTopic),
         /// Adds partitions to a topic.
-        12 Grow(Grow),
+        12 AddPartitions(AddPartitions),
         /// A preferred leader election.
-        13 Elect(Elect),
+        13 ElectPreferred(Elect),
         /// A live replica leads a leaderless partition, although it may lack acknowledged records.
         14 ElectUnclean(Elect),
     }
@@ -53,23 +56,23 @@ quorate_kafka::message! {
         /// The session that this process expects to replace. A delayed registration of a dead process fails this check.
         replaces: i64,
         /// The new registration.
-        member: Member,
+        registration: BrokerRegistration,
         /// The ends of its logs, after an unclean shutdown that may have lost log tails.
-        ends: Option<Vec<End>> [3..],
+        ends: Option<Vec<PartitionLogEnd>> [3..],
     }
 
     /// The log end of one replica.
-    struct End {
+    struct PartitionLogEnd {
         /// The topic id.
         topic: u128,
         /// The partition index.
         index: i32,
         /// The last epoch and log end offset.
-        extent: Extent,
+        log_end: LogEnd,
     }
 
     /// Identifies a broker process.
-    struct Presence {
+    struct BrokerSession {
         /// The broker.
         broker: i32,
         /// Its session.
@@ -77,7 +80,7 @@ quorate_kafka::message! {
     }
 
     /// Creates a topic.
-    struct Create {
+    struct CreateTopic {
         /// The topic id. It makes a retry idempotent.
         id: u128,
         /// The name.
@@ -87,15 +90,15 @@ quorate_kafka::message! {
         /// The replication factor.
         replicas: i32,
         /// Whether the topic may start with fewer replicas until enough brokers have registered.
-        grows: bool,
+        allows_fewer_replicas: bool,
         /// `min.insync.replicas`.
-        least_in_sync: i32,
+        min_isr: i32,
         /// The limit on replicas per broker.
-        most_on_broker: i32,
+        max_partitions_per_broker: i32,
         /// The topic configs.
-        settings: Vec<NewSetting>,
+        settings: Vec<ConfigEntry>,
         /// Validate without applying.
-        only_validates: bool,
+        validate_only: bool,
     }
 
     /// Deletes a topic.
@@ -105,7 +108,7 @@ quorate_kafka::message! {
     }
 
     /// Sets a partition's ISR. Even an unchanged ISR raises the revision, which invalidates earlier proposals.
-    struct Sync {
+    struct AlterIsr {
         /// The topic id.
         topic: u128,
         /// The partition index.
@@ -115,11 +118,11 @@ quorate_kafka::message! {
         /// The revision that it replaces.
         revision: i64,
         /// The new ISR, including the leader. Each broker has the session in which it caught up.
-        in_sync: BTreeMap<i32, i64>,
+        isr: BTreeMap<i32, i64>,
     }
 
     /// Reports that a broker's replica is corrupt or failed.
-    struct Forfeit {
+    struct ReplicaFailed {
         /// The topic id.
         topic: u128,
         /// The partition index.
@@ -131,7 +134,7 @@ quorate_kafka::message! {
     }
 
     /// Allocates a block of producer ids.
-    struct TakeProducerIds {}
+    struct AllocateProducerIds {}
 
     /// The result of a command.
     struct Outcome {
@@ -145,7 +148,7 @@ quorate_kafka::message! {
 }
 
 /// A no-op: the command is already applied or stale.
-pub(super) const NOTHING: Result<i64, Outcome> = Err(Outcome {
+pub(super) const NO_CHANGE: Result<i64, Outcome> = Err(Outcome {
     error: ErrorCode::NONE,
     message: None,
     number: 0,
@@ -159,30 +162,31 @@ pub(super) fn refuse(error: ErrorCode, why: String) -> Result<i64, Outcome> {
     })
 }
 
-impl State {
+impl ClusterMetadata {
     /// Applies a command.
     pub fn apply(&mut self, command: Command) -> Outcome {
         let changed = match command {
-            Command::Begin(state) => self.begin(state),
+            Command::Bootstrap(state) => self.bootstrap(state),
             _ if self.version == 0 => {
-                let why = "the cluster metadata is not initialized yet: broker 0 has not started".into();
+                let why =
+                    "the cluster metadata is not initialized yet: broker 0 has not started".into();
                 refuse(ErrorCode::REQUEST_TIMED_OUT, why)
             }
             Command::Register(register) => self.register(register),
             Command::Fence(whom) => self.fence(&whom),
-            Command::Return(who) => self.welcome(&who),
-            Command::Create(create) => self.create(create),
-            Command::Delete(delete) => self.delete(&delete),
-            Command::Sync(sync) => self.sync(sync),
-            Command::Forfeit(forfeit) => self.forfeit(&forfeit),
+            Command::Unfence(who) => self.unfence(&who),
+            Command::CreateTopic(create) => self.create(create),
+            Command::DeleteTopic(delete) => self.delete(&delete),
+            Command::AlterIsr(sync) => self.alter_isr(sync),
+            Command::ReplicaFailed(forfeit) => self.fail_replica(&forfeit),
             Command::Resize(size) => self.resize(size),
-            Command::Alter(alter) => self.alter(&alter),
-            Command::Grow(grow) => self.grow(&grow),
-            Command::Elect(elect) => self.elect(&elect),
+            Command::AlterTopic(alter) => self.alter(&alter),
+            Command::AddPartitions(grow) => self.add_partitions(&grow),
+            Command::ElectPreferred(elect) => self.elect_preferred(&elect),
             Command::ElectUnclean(elect) => self.elect_unclean(&elect),
-            Command::TakeProducerIds(_) => {
-                self.next_producer += PRODUCER_IDS;
-                Ok(self.next_producer - PRODUCER_IDS)
+            Command::AllocateProducerIds(_) => {
+                self.next_producer += PRODUCER_ID_BLOCK_SIZE;
+                Ok(self.next_producer - PRODUCER_ID_BLOCK_SIZE)
             }
         };
         changed.map_or_else(
@@ -197,9 +201,9 @@ impl State {
         )
     }
 
-    fn begin(&mut self, state: State) -> Result<i64, Outcome> {
+    fn bootstrap(&mut self, state: ClusterMetadata) -> Result<i64, Outcome> {
         if self.version > 0 {
-            return NOTHING;
+            return NO_CHANGE;
         }
         *self = state;
         Ok(0)
@@ -209,106 +213,113 @@ impl State {
         let Register {
             broker,
             replaces,
-            member,
+            registration: member,
             ends,
         } = register;
         let ends = ends.map(|ends| {
             let ends = ends.into_iter();
-            let ends = ends.map(|end| ((end.topic, end.index), end.extent));
+            let ends = ends.map(|end| ((end.topic, end.index), end.log_end));
             ends.collect::<BTreeMap<_, _>>()
         });
         let known = self.brokers.get(&broker);
         let present = known.map_or(0, |known| known.session);
         if present != replaces || present == member.session {
-            return NOTHING;
+            return NO_CHANGE;
         }
         let has_its_disk = known.is_none_or(|known| known.incarnation == member.incarnation);
-        if self.birth == 0 {
-            self.birth = member.session;
+        if self.cluster_uid == 0 {
+            self.cluster_uid = member.session;
         }
         self.brokers.insert(broker, member);
-        for (id, keepers) in self.keepers() {
+        for (id, partition_state) in self.partitions_mut() {
             // A new epoch fences the old process's delayed messages and any log tail that it lost.
             if !planted!(EpochOutlivesProcess) {
-                keepers.abdicate(broker);
+                partition_state.revoke_leadership(broker);
             }
             if !has_its_disk {
-                if !planted!(EmptyDiskKeepsPlace) {
-                    keepers.lose(broker);
+                if !planted!(EmptyDiskStaysInIsr) {
+                    partition_state.remove_candidate(broker);
                 }
             } else if let Some(ends) = &ends {
-                keepers.doubt(broker, ends.get(&id).cloned().unwrap_or_default());
+                partition_state.mark_unverified(broker, ends.get(&id).cloned().unwrap_or_default());
             }
         }
-        self.spread();
-        self.settle();
+        self.start_reassignments();
+        self.elect_leaders();
         Ok(0)
     }
 
-    fn fence(&mut self, whom: &Presence) -> Result<i64, Outcome> {
-        if !self.knows(whom.broker, whom.session) || !self.is_live(whom.broker) {
-            return NOTHING;
+    fn fence(&mut self, whom: &BrokerSession) -> Result<i64, Outcome> {
+        if !self.is_registered(whom.broker, whom.session) || !self.is_live(whom.broker) {
+            return NO_CHANGE;
         }
-        self.mark(whom.broker, true);
+        self.set_fenced(whom.broker, true);
         for topic in self.topics.values_mut() {
-            for keepers in &mut topic.partitions {
-                keepers.leave(whom.broker);
+            for partition_state in &mut topic.partitions {
+                partition_state.move_to_elr(whom.broker);
             }
         }
-        self.settle();
+        self.elect_leaders();
         Ok(0)
     }
 
-    fn welcome(&mut self, who: &Presence) -> Result<i64, Outcome> {
-        if !self.knows(who.broker, who.session) || self.is_live(who.broker) {
-            return NOTHING;
+    fn unfence(&mut self, who: &BrokerSession) -> Result<i64, Outcome> {
+        if !self.is_registered(who.broker, who.session) || self.is_live(who.broker) {
+            return NO_CHANGE;
         }
-        self.mark(who.broker, false);
-        self.settle();
+        self.set_fenced(who.broker, false);
+        self.elect_leaders();
         Ok(0)
     }
 
-    fn mark(&mut self, broker: i32, is_fenced: bool) {
+    fn set_fenced(&mut self, broker: i32, is_fenced: bool) {
         if let Some(member) = self.brokers.get_mut(&broker) {
             member.is_fenced = is_fenced;
         }
     }
 
-    fn create(&mut self, create: Create) -> Result<i64, Outcome> {
+    fn create(&mut self, create: CreateTopic) -> Result<i64, Outcome> {
         if let Some(known) = self.topics.get(&create.name) {
             return match known.id == create.id {
-                true => NOTHING,
-                false => refuse(ErrorCode::TOPIC_ALREADY_EXISTS, "the topic already exists".into()),
+                true => NO_CHANGE,
+                false => refuse(
+                    ErrorCode::TOPIC_ALREADY_EXISTS,
+                    "the topic already exists".into(),
+                ),
             };
         }
         let brokers = self.loads().len() as i32;
-        let replicas = match create.grows {
+        let replicas = match create.allows_fewer_replicas {
             true => create.replicas.min(brokers),
             false => create.replicas,
         };
         if !(1..=brokers).contains(&replicas) {
-            let why = format!("replication factor {replicas} exceeds the broker count of {brokers}, or is below 1");
+            let why = format!(
+                "replication factor {replicas} exceeds the broker count of {brokers}, or is below 1"
+            );
             return refuse(ErrorCode::INVALID_REPLICATION_FACTOR, why);
         }
-        let (partitions, most) = (create.partitions.max(0), create.most_on_broker);
-        let placed = self.place(partitions as usize, replicas as usize, most as usize);
+        let (partitions, max) = (create.partitions.max(0), create.max_partitions_per_broker);
+        let placed = self.place(partitions as usize, replicas as usize, max as usize);
         let Some(partitions) = placed.filter(|placed| !placed.is_empty()) else {
-            let why = format!("a topic needs at least one partition, and a broker can host at most {most}");
+            let why = format!(
+                "a topic needs at least one partition, and a broker can host at most {max}"
+            );
             return refuse(ErrorCode::INVALID_PARTITIONS, why);
         };
-        if create.only_validates {
-            return NOTHING;
+        if create.validate_only {
+            return NO_CHANGE;
         }
         let topic = Topic {
             id: create.id,
             partitions,
             replicas: create.replicas,
-            least_in_sync: create.least_in_sync.clamp(1, replicas),
-            wanted_in_sync: create.least_in_sync.clamp(1, create.replicas),
+            min_isr: create.min_isr.clamp(1, replicas),
+            target_min_isr: create.min_isr.clamp(1, create.replicas),
             settings: create.settings,
         };
         self.topics.insert(create.name, topic);
-        self.settle();
+        self.elect_leaders();
         Ok(0)
     }
 
@@ -317,14 +328,14 @@ impl State {
         self.topics.retain(|_, topic| topic.id != delete.id);
         match self.topics.len() < before {
             true => Ok(0),
-            false => NOTHING,
+            false => NO_CHANGE,
         }
     }
 
-    fn sync(&mut self, sync: Sync) -> Result<i64, Outcome> {
+    fn alter_isr(&mut self, sync: AlterIsr) -> Result<i64, Outcome> {
         let brokers = self.brokers.clone();
-        let Some((keepers, least)) = self.keepers_mut(sync.topic, sync.index) else {
-            return NOTHING;
+        let Some((partition_state, min_isr)) = self.partition_mut(sync.topic, sync.index) else {
+            return NO_CHANGE;
         };
         let may_be = |(broker, session): (&i32, &i64)| {
             let is_back = || {
@@ -332,51 +343,56 @@ impl State {
                 member.is_some_and(|member| member.session == *session && !member.is_fenced)
             };
             // A different process may have a different disk.
-            keepers.in_sync.contains(broker) || keepers.replicas.contains(broker) && is_back()
+            partition_state.isr.contains(broker)
+                || partition_state.replicas.contains(broker) && is_back()
         };
-        let is_current = (keepers.epoch, keepers.revision) == (sync.epoch, sync.revision);
-        let has_leader = sync.in_sync.contains_key(&keepers.leader);
-        if !is_current || !has_leader || !sync.in_sync.iter().all(may_be) {
-            return NOTHING;
+        let is_current =
+            (partition_state.epoch, partition_state.revision) == (sync.epoch, sync.revision);
+        let has_leader = sync.isr.contains_key(&partition_state.leader);
+        if !is_current || !has_leader || !sync.isr.iter().all(may_be) {
+            return NO_CHANGE;
         }
-        keepers.sync(sync.in_sync.into_keys().collect(), least);
-        let revision = keepers.revision;
+        partition_state.set_isr(sync.isr.into_keys().collect(), min_isr);
+        let revision = partition_state.revision;
         if let Some(topic) = self.topics.values_mut().find(|one| one.id == sync.topic) {
-            topic.demand();
+            topic.raise_min_isr();
         }
-        self.release(sync.topic);
+        self.complete_reassignments(sync.topic);
         Ok(revision)
     }
 
     /// Removes a failed replica from the ISR and ELR. The last complete replica is never removed, even if it is corrupt.
-    fn forfeit(&mut self, forfeit: &Forfeit) -> Result<i64, Outcome> {
-        let Forfeit {
+    fn fail_replica(&mut self, forfeit: &ReplicaFailed) -> Result<i64, Outcome> {
+        let ReplicaFailed {
             topic,
             index,
             broker,
             session,
         } = *forfeit;
-        if !self.knows(broker, session) {
-            return NOTHING;
+        if !self.is_registered(broker, session) {
+            return NO_CHANGE;
         }
-        let Some((keepers, _)) = self.keepers_mut(topic, index) else {
-            return NOTHING;
+        let Some((partition_state, _)) = self.partition_mut(topic, index) else {
+            return NO_CHANGE;
         };
-        let mut others = keepers.replicas.iter().filter(|one| **one != broker);
-        if !others.any(|other| keepers.counts_on(*other)) {
+        let mut others = partition_state
+            .replicas
+            .iter()
+            .filter(|one| **one != broker);
+        if !others.any(|other| partition_state.is_leader_candidate(*other)) {
             let why = "no other replica has all acknowledged records".into();
             return refuse(ErrorCode::NOT_ENOUGH_REPLICAS, why);
         }
-        keepers.lose(broker);
+        partition_state.remove_candidate(broker);
         // Invalidates ISR proposals that include this replica, whether or not it was in the ISR.
-        keepers.revision += 1;
-        let revision = keepers.revision;
-        self.settle();
+        partition_state.revision += 1;
+        let revision = partition_state.revision;
+        self.elect_leaders();
         Ok(revision)
     }
 
     /// All partition states, by topic id and index.
-    fn keepers(&mut self) -> impl Iterator<Item = ((u128, i32), &mut Keepers)> {
+    fn partitions_mut(&mut self) -> impl Iterator<Item = ((u128, i32), &mut PartitionState)> {
         self.topics.values_mut().flat_map(|topic| {
             let id = topic.id;
             let ids = (0..).map(move |index| (id, index));
@@ -385,13 +401,13 @@ impl State {
     }
 
     /// Elects a leader for every leaderless partition that has an eligible replica.
-    pub(super) fn settle(&mut self) {
+    pub(super) fn elect_leaders(&mut self) {
         let brokers = &self.brokers;
         let is_live = |broker: i32| brokers.get(&broker).is_some_and(|member| !member.is_fenced);
         for topic in self.topics.values_mut() {
             let is_unflushed = UNFLUSHED.is_on(&topic.settings);
-            for keepers in &mut topic.partitions {
-                keepers.settle(is_live, is_unflushed);
+            for partition_state in &mut topic.partitions {
+                partition_state.elect_leader(is_live, is_unflushed);
             }
         }
     }
@@ -399,12 +415,12 @@ impl State {
 
 impl Topic {
     /// Raises the effective `min.insync.replicas` to the configured value once every partition's ISR is that large.
-    pub(super) fn demand(&mut self) {
-        let wanted = self.wanted_in_sync;
+    pub(super) fn raise_min_isr(&mut self) {
+        let wanted = self.target_min_isr;
         let mut partitions = self.partitions.iter();
-        let have_enough = partitions.all(|one| one.in_sync.len() >= wanted as usize);
-        if self.least_in_sync < wanted && have_enough {
-            self.least_in_sync = wanted;
+        let have_enough = partitions.all(|one| one.isr.len() >= wanted as usize);
+        if self.min_isr < wanted && have_enough {
+            self.min_isr = wanted;
             let partitions = self.partitions.iter_mut();
             partitions.for_each(|one| one.revision += 1);
         }

@@ -3,7 +3,7 @@
 
 use quorate_kafka::ErrorCode;
 
-use super::{Alter, Command, Create, Outcome};
+use super::{AlterTopic, Command, CreateTopic, Outcome};
 use crate::settings::{APPEND_TIME, UNFLUSHED};
 use crate::topic_configs::needs_level_4;
 
@@ -14,28 +14,30 @@ impl Command {
     /// The feature level that the command requires; 0 if every build supports it.
     pub fn level(&self) -> u32 {
         match self {
-            Self::Create(Create { settings, .. }) | Self::Alter(Alter { settings, .. })
+            Self::CreateTopic(CreateTopic { settings, .. })
+            | Self::AlterTopic(AlterTopic { settings, .. })
                 if settings.iter().any(needs_level_4) =>
             {
                 4
             }
             // An older build would ignore these configs and use the defaults.
-            Self::Create(Create { settings, .. }) | Self::Alter(Alter { settings, .. })
+            Self::CreateTopic(CreateTopic { settings, .. })
+            | Self::AlterTopic(AlterTopic { settings, .. })
                 if UNFLUSHED.is_on(settings) || APPEND_TIME.is_on(settings) =>
             {
                 3
             }
             Self::Register(_)
             | Self::Fence(_)
-            | Self::Return(_)
-            | Self::Create(_)
-            | Self::Delete(_)
-            | Self::Sync(_)
-            | Self::Forfeit(_)
-            | Self::TakeProducerIds(_)
-            | Self::Begin(_)
+            | Self::Unfence(_)
+            | Self::CreateTopic(_)
+            | Self::DeleteTopic(_)
+            | Self::AlterIsr(_)
+            | Self::ReplicaFailed(_)
+            | Self::AllocateProducerIds(_)
+            | Self::Bootstrap(_)
             | Self::Resize(_) => 0,
-            Self::Alter(_) | Self::Grow(_) | Self::Elect(_) => 2,
+            Self::AlterTopic(_) | Self::AddPartitions(_) | Self::ElectPreferred(_) => 2,
             Self::ElectUnclean(_) => 4,
         }
     }

@@ -2,48 +2,49 @@
 
 mod alter;
 mod apply;
-mod keepers;
 mod level;
-mod place;
-mod prefer;
-mod resize;
+mod partition_state;
+mod placement;
+mod preferred_leader;
+mod reassignment;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-use quorate_kafka::apis::NewSetting;
+use quorate_kafka::apis::ConfigEntry;
 
-pub use alter::{Alter, Elect, Grow};
+pub use alter::{AddPartitions, AlterTopic, Elect};
 pub use apply::{
-    Command, Create, Delete, End, Forfeit, Outcome, Presence, Register, Sync, TakeProducerIds,
+    AllocateProducerIds, AlterIsr, BrokerSession, Command, CreateTopic, Delete, Outcome,
+    PartitionLogEnd, Register, ReplicaFailed,
 };
-pub use keepers::{Extent, Keepers};
 pub use level::{FEATURE_LEVEL, level_of};
-pub use resize::Size;
+pub use partition_state::{LogEnd, PartitionState};
+pub use reassignment::TargetSize;
 
 /// The number of producer ids in a block allocated to a broker.
-pub const PRODUCER_IDS: i64 = 1000;
+pub const PRODUCER_ID_BLOCK_SIZE: i64 = 1000;
 
 quorate_kafka::message! {
     /// The complete cluster metadata.
-    struct State {
+    struct ClusterMetadata {
         /// Rises with every change.
         version: i64,
         /// A random id set at bootstrap. A broker whose disk records a different one belonged to another cluster.
-        birth: i64,
+        cluster_uid: i64,
         /// The first unallocated producer id.
         next_producer: i64,
         /// Every broker that ever registered, by id.
-        brokers: BTreeMap<i32, Member>,
+        brokers: BTreeMap<i32, BrokerRegistration>,
         /// The topics, by name.
         topics: BTreeMap<String, Topic>,
         /// The target broker count.
-        size: Size [3..],
+        size: TargetSize [3..],
     }
 
     /// A broker's registration.
-    struct Member {
+    struct BrokerRegistration {
         /// A random id of the broker process.
         session: i64,
         /// A random id of its disk, set when the disk was first used.
@@ -63,21 +64,21 @@ quorate_kafka::message! {
         /// The unique topic id.
         id: u128,
         /// The partition states, by index.
-        partitions: Vec<Keepers>,
+        partitions: Vec<PartitionState>,
         /// The target replication factor, reached once there are enough brokers.
         replicas: i32 = 1,
         /// The effective `min.insync.replicas`.
-        least_in_sync: i32 = 1,
+        min_isr: i32 = 1,
         /// The configured `min.insync.replicas`. It takes effect once every partition's ISR is that large.
-        wanted_in_sync: i32 = 1,
+        target_min_isr: i32 = 1,
         /// The topic configs.
-        settings: Vec<NewSetting>,
+        settings: Vec<ConfigEntry>,
     }
 }
 
-impl State {
+impl ClusterMetadata {
     /// Whether this session is the broker's current registration.
-    pub fn knows(&self, broker: i32, session: i64) -> bool {
+    pub fn is_registered(&self, broker: i32, session: i64) -> bool {
         let member = self.brokers.get(&broker);
         member.is_some_and(|member| member.session == session)
     }
@@ -93,10 +94,10 @@ impl State {
         self.topics.iter().find(|(_, topic)| topic.id == id)
     }
 
-    fn keepers_mut(&mut self, topic: u128, index: i32) -> Option<(&mut Keepers, usize)> {
+    fn partition_mut(&mut self, topic: u128, index: i32) -> Option<(&mut PartitionState, usize)> {
         let topic = self.topics.values_mut().find(|known| known.id == topic)?;
-        let least = topic.least_in_sync as usize;
-        let keepers = topic.partitions.get_mut(usize::try_from(index).ok()?)?;
-        Some((keepers, least))
+        let min_isr = topic.min_isr as usize;
+        let partition_state = topic.partitions.get_mut(usize::try_from(index).ok()?)?;
+        Some((partition_state, min_isr))
     }
 }

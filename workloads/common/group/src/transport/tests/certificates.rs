@@ -7,7 +7,7 @@ use quorate_node::tls::Tls;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tempfile::TempDir;
 
-use super::{End, Setup};
+use super::{Endpoint, Setup};
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
@@ -32,12 +32,12 @@ fn issue(dir: &Path, issuer: &Authority, name: &str) {
 }
 
 /// An endpoint with certificates for its address.
-async fn secured(id: u64, issuer: &Authority, name: &str) -> (End, TempDir, Arc<Tls>) {
+async fn secured(id: u64, issuer: &Authority, name: &str) -> (Endpoint, TempDir, Arc<Tls>) {
     let dir = tempfile::tempdir().unwrap();
     issue(dir.path(), issuer, name);
     let tls = Arc::new(Tls::load(dir.path()).unwrap());
     (
-        End::open(
+        Endpoint::open(
             id,
             Setup {
                 tls: Some(Arc::clone(&tls)),
@@ -57,18 +57,18 @@ async fn with_certificates_only_members_of_the_authority_talk() {
     let (mut b, _db, _) = secured(2, &ca, "127.0.0.1").await;
     let (mut foreign, _df, _) = secured(3, &other, "127.0.0.1").await;
     let (mut misnamed, _dm, _) = secured(4, &ca, "127.0.0.99").await;
-    let mut plain = End::open(5, Setup::default()).await;
+    let mut plain = Endpoint::open(5, Setup::default()).await;
     a.send_until(&mut b, "x").await;
     for stranger in [&mut foreign, &mut misnamed, &mut plain] {
         a.send(stranger, "x");
         a.unreachable(stranger.me).await;
-        stranger.nothing_came().await;
+        stranger.assert_nothing_received().await;
     }
     for stranger in [&mut foreign, &mut plain] {
         stranger.send(&b, "x");
         stranger.unreachable(b.me).await;
     }
-    b.nothing_came().await;
+    b.assert_nothing_received().await;
 }
 
 #[tokio::test]

@@ -148,11 +148,11 @@ async fn status_of(
 }
 
 #[tokio::test]
-async fn an_answer_that_does_not_flow_costs_its_connection() {
+async fn stalled_response_closes_its_connection() {
     const LENGTH: usize = 100_000;
     let admission = Arc::new(Admission::new(8, LENGTH));
-    let large = move |held: Held| {
-        let answer = admission.answer(&held, vec![b'x'; LENGTH].into());
+    let large = move |held: ConnectionUsage| {
+        let answer = admission.response_body(&held, vec![b'x'; LENGTH].into());
         async { answer }
     };
     let routes = Router::new().route("/", axum::routing::get(large));
@@ -169,7 +169,7 @@ async fn an_answer_that_does_not_flow_costs_its_connection() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        let closed = timeout(STALL * 10, closed).await;
+        let closed = timeout(WRITE_TIMEOUT * 10, closed).await;
         assert!(closed.is_ok(), "window {window}: the connection stays");
         drop(answer);
     }
@@ -180,6 +180,6 @@ async fn an_answer_that_does_not_flow_costs_its_connection() {
         assert_eq!(status, 200);
         let read = axum::body::to_bytes(axum::body::Body::new(body), LENGTH);
         assert_eq!(read.await.unwrap().len(), LENGTH);
-        tokio::time::sleep(STALL + STALL / 2).await;
+        tokio::time::sleep(WRITE_TIMEOUT + WRITE_TIMEOUT / 2).await;
     }
 }

@@ -10,13 +10,13 @@ use super::*;
 const LEADER: &str = "http://a-1.a:7070";
 
 fn answer(revision: u64, verdict: Verdict) -> Reply {
-    let answer = Answer {
+    let answer = CommandResponse {
         revision,
         verdict: Some(verdict),
     };
     Reply::Outcome {
         index: 99,
-        outcome: Outcome::Answer(answer.to_bytes()),
+        outcome: Outcome::Response(answer.to_bytes()),
     }
 }
 
@@ -43,16 +43,16 @@ fn outcome(outcome: Outcome) -> Reply {
     Reply::Outcome { index: 99, outcome }
 }
 
-fn put() -> Asked {
-    Asked::Put(vec!["if-match"])
+fn put() -> WriteKind {
+    WriteKind::Put(vec!["if-match"])
 }
 
-fn delete() -> Asked {
-    Asked::Delete(vec!["if-match"])
+fn delete() -> WriteKind {
+    WriteKind::Delete(vec!["if-match"])
 }
 
 /// The status, the problem type's suffix, and whether there is a `Retry-After` and a leader.
-fn told(result: Result<Done, Refusal>) -> (u16, String, bool, bool) {
+fn summarize(result: Result<WriteResult, ApiError>) -> (u16, String, bool, bool) {
     match result {
         Ok(done) => (done.status.as_u16(), String::new(), false, false),
         Err(refusal) => {
@@ -84,13 +84,13 @@ fn writes() {
         (put(), applied(3), 200, "", false, false),
         (delete(), applied(3), 204, "", false, false),
         (delete(), applied(0), 404, "no-such-key", false, false),
-        (Asked::Batch, applied(0), 200, "", false, false),
+        (WriteKind::Batch, applied(0), 200, "", false, false),
         (put(), failed(3), 412, "condition-failed", false, false),
         (put(), failed(0), 412, "condition-failed", false, false),
         (delete(), failed(3), 412, "condition-failed", false, false),
         (delete(), failed(0), 404, "no-such-key", false, false),
         (
-            Asked::Batch,
+            WriteKind::Batch,
             failed(0),
             412,
             "condition-failed",
@@ -107,7 +107,7 @@ fn writes() {
         ),
         (
             put(),
-            outcome(Outcome::Answer(Bytes::from_static(b"\xff"))),
+            outcome(Outcome::Response(Bytes::from_static(b"\xff"))),
             500,
             "internal",
             false,
@@ -192,7 +192,7 @@ fn writes() {
     for (asked, reply, status, kind, retry, leader) in table {
         let name = format!("{asked:?} {reply:?}");
         assert_eq!(
-            told(of_write(&asked, reply, Some(LEADER.into()))),
+            summarize(of_write(&asked, reply, Some(LEADER.into()))),
             (status, kind.to_owned(), retry, leader),
             "{name}"
         );
@@ -219,7 +219,7 @@ fn a_failed_condition_is_named() {
         Some("if-match")
     );
     assert_eq!(
-        of_write(&Asked::Batch, failed(3), None)
+        of_write(&WriteKind::Batch, failed(3), None)
             .unwrap_err()
             .problem
             .field
@@ -352,7 +352,7 @@ fn changes_of_the_configuration() {
         ),
     ];
     for (why, status, kind) in table {
-        let (got, name, ..) = told(Err(refused(why.clone(), None)));
+        let (got, name, ..) = summarize(Err(refused(why.clone(), None)));
         assert_eq!((got, name.as_str()), (status, kind), "{why:?}");
     }
 }

@@ -1,0 +1,224 @@
+//! How simulated clients handle responses, and the invariants that responses must satisfy.
+
+use bytes::Bytes;
+use quorate_kafka::apis::*;
+use quorate_kafka::{Batch, ErrorCode, Reader, Request, read_response};
+
+use super::keys::key_of;
+use super::{RequestKind, Role, TOPIC};
+use crate::commit_log::world::{Phase, World};
+
+fn read<R: Request>(frame: Bytes, version: i16) -> R::Response {
+    let response = read_response::<R>(&mut Reader::new(frame, 10_000), version);
+    response.map_or_else(
+        |error| panic!("protocol: {error}"),
+        |(_, response)| response,
+    )
+}
+
+impl World {
+    pub(in crate::commit_log) fn handle_response(
+        &mut self,
+        client: usize,
+        frame: Bytes,
+        is_leader: bool,
+    ) {
+        let number = frame
+            .first_chunk()
+            .map_or(0, |number| i32::from_be_bytes(*number));
+        let state = &mut self.clients[client];
+        let answered = state
+            .in_flight
+            .take_if(|(asked, _, _)| *asked == number as u64);
+        let Some((_, at, kind)) = answered else {
+            return;
+        };
+        let now = self.queue.now();
+        self.trace.event(now, &[7, client as u64, at as u64], || {
+            format!("client {client} <- {at}: response to {kind:?}")
+        });
+        match kind {
+            RequestKind::Metadata => {
+                self.clients[client].update_metadata(read::<MetadataRequest>(frame, 9))
+            }
+            RequestKind::ProducerId => {
+                let response = read::<InitProducerIdRequest>(frame, 4);
+                if let Role::Producer { producer, .. } = &mut self.clients[client].role {
+                    *producer = Some(response.producer).filter(|one| *one >= 0);
+                }
+            }
+            RequestKind::Produce => self.on_produce(client, read::<ProduceRequest>(frame, 9)),
+            RequestKind::Fetch(partition) => {
+                self.on_fetch(client, at, partition, read::<FetchRequest>(frame, 12));
+            }
+            RequestKind::Coordinator => {
+                let response = read::<FindCoordinatorRequest>(frame, 3);
+                if let Role::Member { coordinator, .. } = &mut self.clients[client].role {
+                    *coordinator = Some(response.broker).filter(|one| *one >= 0);
+                }
+            }
+            RequestKind::Commit(offset) => {
+                let response = read::<OffsetCommitRequest>(frame, 8);
+                self.on_offset_commit(client, offset, response.topics[0].partitions[0].error);
+            }
+            RequestKind::OffsetFetch(floor) => {
+                let response = read::<OffsetFetchRequest>(frame, 7);
+                self.on_offset_fetch(client, floor, &response, is_leader);
+            }
+        }
+        self.schedule_client(client);
+    }
+
+    fn on_produce(&mut self, client: usize, response: ProduceResponse) {
+        let response = &response.topics[0].partitions[0];
+        let state = &mut self.clients[client];
+        let Role::Producer {
+            is_idempotent,
+            sequences,
+            batch,
+            ..
+        } = &mut state.role
+        else {
+            return;
+        };
+        if response.error != ErrorCode::NONE {
+            let is_lost = [
+                ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
+                ErrorCode::INVALID_PRODUCER_EPOCH,
+                ErrorCode::CORRUPT_MESSAGE,
+                ErrorCode::INVALID_RECORD,
+            ];
+            let error = response.error;
+            assert!(!is_lost.contains(&error), "producers: {error:?}");
+            self.counters.add("batches refused");
+            state.needs_metadata = true;
+            // The outcome is unknown, so only an idempotent producer retries.
+            batch.take_if(|_| !*is_idempotent);
+            return;
+        }
+        if let Some((partition, values)) = batch.take() {
+            *sequences.entry(partition).or_default() += values.len() as i32;
+            state.served.insert(partition);
+            self.oracle
+                .acknowledged(client, (partition, response.base_offset), &values);
+            self.counters.add("batches acknowledged");
+        }
+    }
+
+    fn on_fetch(&mut self, client: usize, at: usize, partition: i32, response: FetchResponse) {
+        // A deposed leader that does not know it yet may serve stale data.
+        let topic = self.group.state.topics.get(TOPIC);
+        let partition_state = topic.and_then(|topic| topic.partitions.get(partition as usize));
+        let leads =
+            partition_state.is_some_and(|partition_state| partition_state.leader == at as i32);
+        let ends = self.phase >= Phase::Draining;
+        let state = &mut self.clients[client];
+        let response = &response.topics[0].partitions[0];
+        if response.error != ErrorCode::NONE {
+            let error = response.error;
+            assert!(
+                error != ErrorCode::OFFSET_OUT_OF_RANGE,
+                "readers: {error:?}"
+            );
+            let is_newer = error == ErrorCode::UNKNOWN_LEADER_EPOCH;
+            self.counters
+                .add_if("fetches with a newer leader epoch", is_newer);
+            state.needs_metadata = true;
+            return;
+        }
+        let Role::Consumer {
+            positions,
+            high_watermarks: marks,
+            ended,
+            latest,
+        } = &mut state.role
+        else {
+            return;
+        };
+        let mark = marks.entry(partition).or_default();
+        let high_watermark = response.high_watermark;
+        // A new leader may not have a high watermark yet.
+        let is_known = high_watermark != -1;
+        assert!(
+            high_watermark >= *mark || !is_known,
+            "high watermark: {high_watermark} in partition {partition} is below the earlier {mark}"
+        );
+        *mark = high_watermark.max(*mark);
+        let position = positions.entry(partition).or_default();
+        let mut rest = response.records.clone().unwrap_or_default();
+        let has_ended = rest.is_empty();
+        while let Ok(batch) = Batch::parse(&rest) {
+            for record in batch.records().map_while(Result::ok) {
+                // A batch may start before the fetch offset.
+                if record.offset < *position {
+                    continue;
+                }
+                let offset = record.offset;
+                assert!(
+                    offset < high_watermark || !is_known,
+                    "high watermark: offset {offset} was read, but it is {high_watermark}"
+                );
+                let text = std::str::from_utf8(record.value.or(record.key).unwrap_or_default());
+                let value = text.ok().and_then(|text| text.parse().ok()).unwrap_or(0);
+                self.oracle.read(*position, (partition, offset), value);
+                *position = offset + 1;
+                if state.has_keys {
+                    latest.insert((partition, key_of(value)), offset);
+                }
+                self.counters.add("records read");
+            }
+            *position = (*position).max(batch.header.last_offset() + 1);
+            let length = batch.bytes.len();
+            rest = rest.slice(length..);
+        }
+        if ends && !has_ended {
+            // Reading a long log is progress, so restart the liveness timer.
+            self.phase_since = self.queue.now();
+        }
+        if ends && state.sent_after_last_write && leads && *position == high_watermark {
+            self.oracle.check_log_end(partition, high_watermark);
+            if state.has_keys {
+                self.oracle.check_latest_values(partition, latest);
+            }
+            ended.insert(partition);
+            state.is_done = ended.len() == self.swarm.partitions as usize;
+        }
+    }
+
+    fn on_offset_commit(&mut self, client: usize, offset: i64, error: ErrorCode) {
+        if error == ErrorCode::NONE {
+            self.oracle.committed = offset;
+            self.counters.add("offsets committed");
+        } else if let Role::Member { coordinator, .. } = &mut self.clients[client].role {
+            *coordinator = None;
+        }
+    }
+
+    fn on_offset_fetch(
+        &mut self,
+        client: usize,
+        floor: i64,
+        response: &OffsetFetchResponse,
+        is_leader: bool,
+    ) {
+        let state = &mut self.clients[client];
+        let Role::Member { coordinator, .. } = &mut state.role else {
+            return;
+        };
+        if response.error != ErrorCode::NONE {
+            *coordinator = None;
+            return;
+        }
+        let offset = response.topics[0].partitions[0].offset;
+        // A deposed coordinator that does not know it yet may serve a stale offset.
+        assert!(
+            !is_leader || offset.max(0) >= floor,
+            "offsets: OffsetFetch returned {offset}, but {floor} was committed"
+        );
+        self.counters.add("offsets read");
+        state.is_done = is_leader && self.phase >= Phase::Draining;
+        if !is_leader {
+            *coordinator = None;
+        }
+    }
+}

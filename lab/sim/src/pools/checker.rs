@@ -1,0 +1,250 @@
+//! Safety checks of the operator's actions, against what it could know at its last observation.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+use quorate_forecast::{Api, set_of};
+use quorate_model::{is_terminating, ordinal, pod_name, revision_of};
+use quorate_plan::testing::group::{Configuration, Id};
+use quorate_wire::Part;
+use serde_json::Value;
+
+use super::members::Members;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Checker {
+    /// The pods that were serving at the last observation.
+    serving: BTreeSet<String>,
+    /// The pods that reported no restart blockers.
+    idle: BTreeSet<String>,
+    /// The pods that reported a blocker with `is_needed`.
+    pub needed: BTreeSet<String>,
+    running: BTreeSet<String>,
+    healthy: BTreeSet<Id>,
+    has_leader: bool,
+    configuration: Option<Configuration>,
+    /// The desired replicas per StatefulSet.
+    pub wanted: BTreeMap<String, i32>,
+    /// The pods that the operator has deleted and that are not back yet, with their UIDs.
+    disrupted: BTreeMap<String, String>,
+    /// The image of the last rollback, with the spec generation that requested it.
+    rejected: Option<(i64, String)>,
+    pub drains: bool,
+    /// Set when a test edits objects behind the operator's back, so that violations are not the operator's fault.
+    pub is_disabled: bool,
+}
+
+impl Checker {
+    pub fn observe(&mut self, api: &Api, members: &Members, idle: BTreeSet<String>, now: i64) {
+        // A Raft member counts only if it reports its own status.
+        let is_silent = |pod: &String| {
+            let process = members.processes.get(pod);
+            members.all.is_grouped(pod) && process.is_some_and(|process| process.silent_until > now)
+        };
+        let is_up = |pod: &&String| {
+            let going = api.pods.get(*pod).is_none_or(is_terminating);
+            !going && !is_silent(pod) && members.is_ready(pod, now)
+        };
+        self.serving = api.pods.keys().filter(is_up).cloned().collect();
+        self.running = members.all.running().cloned().collect();
+        self.idle = idle;
+        let up = self
+            .serving
+            .iter()
+            .filter(|pod| members.all.is_grouped(pod));
+        self.healthy = up.filter_map(|pod| members.all.id_of(pod)).collect();
+        self.has_leader = members.all.group.leader.is_some();
+        self.configuration = members.all.group.configuration().cloned();
+    }
+
+    /// Records the rejected image from a status write.
+    pub fn record_rollback(&mut self, rollout: &Value) {
+        let progress = &rollout["progress"];
+        if progress["phase"] == "RolledBack" {
+            let image = rollout["target"]["image"].as_str().map(str::to_owned);
+            self.rejected = progress["generation"].as_i64().zip(image);
+        }
+    }
+
+    fn is_wanted(&self, pod: &str) -> bool {
+        let wanted = self.wanted.get(set_of(pod)).copied().unwrap_or(0);
+        ordinal(set_of(pod), pod).is_some_and(|ordinal| ordinal < wanted)
+    }
+
+    /// Drops disrupted pods that are back, or gone and unwanted. A scaled-in pod is missing only once its set grows again.
+    pub fn update_disrupted(&mut self, api: &Api, members: &Members, now: i64) {
+        let mut disrupted = std::mem::take(&mut self.disrupted);
+        disrupted.retain(|name, uid| {
+            let pod = api.pods.get(name);
+            let there = pod.is_some_and(|pod| pod.metadata.uid.as_ref() == Some(uid));
+            let back = !there && members.is_ready(name, now);
+            let set = api.sets.get(set_of(name)).map_or(0, replicas);
+            let counts = ordinal(set_of(name), name).is_some_and(|ordinal| ordinal < set);
+            !back && (there || counts && self.is_wanted(name))
+        });
+        self.disrupted = disrupted;
+    }
+
+    /// Checks a StatefulSet that is about to be applied.
+    ///
+    /// # Errors
+    /// Describes the violation.
+    pub fn check_apply(
+        &self,
+        api: &Api,
+        members: &Members,
+        wanted: &StatefulSet,
+    ) -> Result<(), String> {
+        let set = wanted.metadata.name.clone().unwrap_or_default();
+        let Some(live) = api.sets.get(&set).filter(|_| !self.is_disabled) else {
+            return Ok(());
+        };
+        if let Some((generation, rejected)) = &self.rejected
+            && *generation == api.generation()
+            && image(wanted) == Some(rejected)
+        {
+            return Err(format!("{set} is to run {rejected}, which was rolled back"));
+        }
+        let grouped = members.all.is_set_of_group(&set);
+        let leaving: Vec<_> = (replicas(wanted)..replicas(live))
+            .map(|o| pod_name(&set, o))
+            .collect();
+        for pod in &leaving {
+            let may_be_busy = self.drains && self.running.contains(pod) && !self.idle.contains(pod);
+            if may_be_busy {
+                return Err(format!("{pod} is scaled in without being drained"));
+            }
+            let seats = self.configuration.iter().flat_map(|c| &c.seats);
+            let mut seats = seats.filter(|seat| seat.part != Part::Learner);
+            if grouped && seats.any(|seat| seat.name == *pod) {
+                return Err(format!("{pod} is scaled in while it votes"));
+            }
+        }
+        let serve = |pods: &[String]| {
+            pods.iter()
+                .filter(|pod| self.serving.contains(*pod))
+                .count()
+        };
+        if !grouped && serve(&leaving) > 1 {
+            return Err(format!("{leaving:?} are scaled in at once"));
+        }
+        let template = |set: &StatefulSet| set.spec.as_ref().map(|spec| spec.template.clone());
+        let update = api.update_revision(live);
+        let published = template(live) != template(wanted);
+        let is_outdated = |pod: &String| {
+            let pod = api.pods.get(pod);
+            pod.is_some_and(|pod| published || revision_of(pod) != update)
+        };
+        let granted = (partition(wanted)..replicas(wanted)).map(|o| pod_name(&set, o));
+        let granted: Vec<_> = granted.filter(is_outdated).collect();
+        if serve(&granted) > 1 {
+            return Err(format!("{granted:?} may be restarted at once"));
+        }
+        let fenced = partition(wanted)..partition(live);
+        for pod in &granted {
+            self.check_restart(members, pod)?;
+            let is_new = ordinal(&set, pod).is_some_and(|ordinal| fenced.contains(&ordinal));
+            if is_new && self.serving.contains(pod) && self.needed.contains(pod) {
+                return Err(format!("{pod} may be restarted, and is needed"));
+            }
+        }
+        let mut going = leaving.iter().chain(&granted);
+        let Some(going) = going.find(|pod| !grouped && self.serving.contains(*pod)) else {
+            return Ok(());
+        };
+        if members.all.has_group() && !self.has_leader {
+            return Err(format!(
+                "{set} loses a member while the group has no leader"
+            ));
+        }
+        let mut others = (0..replicas(live)).map(|o| pod_name(&set, o));
+        let is_missing = |pod: &String| self.is_wanted(pod) && !self.serving.contains(pod);
+        match others.find(|other| other != going && is_missing(other)) {
+            Some(other) => Err(format!("{going} may go, and {other} does not serve")),
+            None => Ok(()),
+        }
+    }
+
+    /// # Errors
+    /// The group would lose its quorum without this pod.
+    pub fn check_restart(&self, members: &Members, pod: &str) -> Result<(), String> {
+        let (Some(configuration), Some(id)) = (&self.configuration, members.all.id_of(pod)) else {
+            return Ok(());
+        };
+        let votes = configuration
+            .seat(id)
+            .is_some_and(|seat| seat.part != Part::Learner);
+        let alone = configuration.voters().count() == 1;
+        let counts = |other| other != id && self.healthy.contains(&other);
+        if self.is_disabled
+            || !self.serving.contains(pod)
+            || !votes
+            || alone
+            || configuration.is_quorum(counts)
+        {
+            return Ok(());
+        }
+        Err(format!(
+            "{pod} may be restarted, and the others are no quorum"
+        ))
+    }
+
+    /// Records that the operator deletes a pod.
+    ///
+    /// # Errors
+    /// Another pod of the same pool is still disrupted.
+    pub fn check_disruption(
+        &mut self,
+        api: &Api,
+        members: &Members,
+        pod: &str,
+    ) -> Result<(), String> {
+        let Some(uid) = api.pods.get(pod).and_then(|pod| pod.metadata.uid.clone()) else {
+            return Ok(());
+        };
+        let beyond = api.sets.get(set_of(pod)).map_or(0, replicas);
+        let leaves = ordinal(set_of(pod), pod).is_none_or(|ordinal| ordinal >= beyond);
+        // Removing a surplus Raft member is no disruption. Other surplus pods must leave one at a time.
+        let missed = if leaves {
+            !members.all.is_grouped(pod)
+        } else {
+            self.is_wanted(pod)
+        };
+        if !self.serving.contains(pod) || !missed || self.is_disabled {
+            return Ok(());
+        }
+        // A group is upgraded from the highest ordinal down. A repair at a lower ordinal is covered by the quorum check.
+        let number = |pod: &str| ordinal(set_of(pod), pod);
+        let counts = |other: &&String| {
+            let above = !members.all.is_grouped(pod) || number(other) > number(pod);
+            set_of(other) == set_of(pod) && *other != pod && above
+        };
+        let other_disrupted = self.disrupted.keys().find(counts).cloned();
+        self.disrupted.insert(pod.to_owned(), uid);
+        match other_disrupted {
+            Some(other) => Err(format!("{pod} is deleted while {other} is not back")),
+            None => Ok(()),
+        }
+    }
+}
+
+fn replicas(set: &StatefulSet) -> i32 {
+    set.spec
+        .as_ref()
+        .and_then(|spec| spec.replicas)
+        .unwrap_or(1)
+}
+
+fn image(set: &StatefulSet) -> Option<&String> {
+    let pods = set.spec.as_ref()?.template.spec.as_ref()?;
+    pods.containers.first()?.image.as_ref()
+}
+
+fn partition(set: &StatefulSet) -> i32 {
+    let strategy = set
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.update_strategy.as_ref());
+    let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
+    rolling.and_then(|rolling| rolling.partition).unwrap_or(0)
+}

@@ -1,0 +1,171 @@
+//! Gray failures: the leader still sends heartbeats but its disk is bad. Another member must take over, and clients must
+//! make progress while the fault lasts. If all disks are equally bad, the group must keep its leader.
+
+use fastrand::Rng;
+use quorate_group_core::{Degradation, Input};
+use quorate_raft::MemberId;
+
+use super::counters::Reached;
+use super::process::{CLOCK_SPEEDS, STALL_MS};
+use super::world::{Phase, World};
+use crate::queue::{Time, ms};
+
+/// A disk fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskFault {
+    /// No I/O completes.
+    Frozen,
+    /// WAL writes complete, but state I/O stalls.
+    FrozenState,
+    /// Free space is below the reserve.
+    Full,
+    /// I/O takes many times longer than usual.
+    Slow,
+}
+
+/// The gray failure of a seed.
+#[derive(Clone, Copy, Debug)]
+pub struct GrayFailure {
+    disk: DiskFault,
+    /// Affects every member's disk, not only the leader's.
+    everywhere: bool,
+}
+
+impl GrayFailure {
+    /// Draws a gray failure for half of the seeds.
+    pub fn draw(rng: &mut Rng) -> Option<Self> {
+        let disks = [
+            DiskFault::Frozen,
+            DiskFault::FrozenState,
+            DiskFault::Full,
+            DiskFault::Slow,
+        ];
+        let disk = disks[rng.usize(..disks.len())];
+        // Measured latencies vary too much in so short a run for all disks to look equally slow.
+        let everywhere = rng.u8(..4) == 0 && disk != DiskFault::Slow;
+        rng.bool().then_some(GrayFailure { disk, everywhere })
+    }
+}
+
+/// A gray failure in progress.
+#[derive(Debug)]
+pub(super) struct ActiveGrayFailure {
+    /// The leader's slot when the failure began.
+    leader: usize,
+    /// Whether the leader's disk has the fault yet. It may come late, so that the others have time to report theirs.
+    leader_affected: bool,
+    failure: GrayFailure,
+}
+
+/// How long a group whose disks are all bad is observed.
+const OBSERVATION_PERIOD: Time = ms(1500);
+/// The followers' disks fill up this much earlier, because a leader that is full first is right to transfer.
+const FOLLOWER_HEAD_START: Time = ms(200);
+/// The earliest time at which a stall can be detected, on the fastest clock.
+const MIN_STALL_DETECTION: Time = ms(STALL_MS * 1000 / CLOCK_SPEEDS.end);
+const FOR_EVER: Time = Time::MAX;
+
+impl World {
+    pub(super) fn begin_gray_failure(&mut self) {
+        // A group of two cannot make progress without both members.
+        let failure = self
+            .swarm
+            .gray_failure
+            .filter(|_| self.admin.wanted.len() > 2);
+        let (Some(failure), Some(leader)) = (failure, self.leader()) else {
+            return self.enter(Phase::Draining);
+        };
+        self.enter(Phase::GrayFailure);
+        for client in &mut self.clients {
+            client.writes_done = 0;
+        }
+        let late = failure.everywhere && failure.disk == DiskFault::Full;
+        for slot in 0..self.slots.len() {
+            if (failure.everywhere || slot == leader) && !(late && slot == leader) {
+                self.inject_disk_fault(slot, failure.disk);
+            }
+        }
+        let leader_affected = !late;
+        self.gray_failure = Some(ActiveGrayFailure {
+            leader,
+            leader_affected,
+            failure,
+        });
+    }
+
+    fn inject_disk_fault(&mut self, slot: usize, disk: DiskFault) {
+        match disk {
+            DiskFault::Frozen => self.slots[slot].frozen = (FOR_EVER, false),
+            DiskFault::FrozenState => self.slots[slot].frozen = (FOR_EVER, true),
+            DiskFault::Full => self.push_input(slot, Input::ReadOnly(true)),
+            DiskFault::Slow => self.slots[slot].slow_until = FOR_EVER,
+        }
+    }
+
+    /// Describes what must still happen in this phase, if anything.
+    pub(super) fn failover_problem(&mut self) -> Option<String> {
+        let passed = self.now() - self.phase_since;
+        let active = self.gray_failure.as_mut()?;
+        let (leader, failure) = (active.leader, active.failure);
+        if failure.everywhere {
+            if !active.leader_affected && passed >= FOLLOWER_HEAD_START {
+                active.leader_affected = true;
+                self.inject_disk_fault(leader, failure.disk);
+            }
+            return (passed < OBSERVATION_PERIOD)
+                .then(|| "the observation period is not over".into());
+        }
+        if self.leader() == Some(leader) {
+            return Some(format!(
+                "{} still leads although its disk is {:?}",
+                self.slots[leader].name, failure.disk
+            ));
+        }
+        let stuck = self.clients.iter().find(|client| client.writes_done < 1);
+        stuck.map(|client| {
+            format!(
+                "one disk is {:?}, and a client makes no progress: {client:?}",
+                failure.disk
+            )
+        })
+    }
+
+    pub(super) fn end_gray_failure(&mut self) {
+        if let Some(active) = self.gray_failure.take() {
+            self.counters.hit(match active.failure.everywhere {
+                true => Reached::GrayOutage,
+                false => Reached::GrayFailure,
+            });
+        }
+        self.clear_member_faults();
+        self.enter(Phase::Draining);
+    }
+
+    /// Counts an automatic leadership transfer and checks that it is justified.
+    pub(super) fn on_auto_transfer(&mut self, slot: usize, to: MemberId, degradation: Degradation) {
+        self.counters.hit(match degradation {
+            Degradation::Stalled => Reached::TransferOnStall,
+            Degradation::Full => Reached::TransferOnFull,
+            Degradation::Slow => Reached::TransferOnSlow,
+        });
+        // A slowness or stall from before this phase may be detected only now. An interim leader may also rightly transfer
+        // back to a member that it last heard had space.
+        let since = self.now() - self.phase_since;
+        let before = match degradation {
+            Degradation::Stalled => since < MIN_STALL_DETECTION,
+            Degradation::Full => since < 2 * FOLLOWER_HEAD_START,
+            Degradation::Slow => true,
+        };
+        let everywhere = |active: &ActiveGrayFailure| active.failure.everywhere && !before;
+        // An idle disk shows no fault, so only a transferee that knows of its own degradation could have reported it.
+        let successor = self.slots.iter().find(|node| node.identity == Some(to));
+        let process = successor.and_then(|node| node.process.as_ref());
+        let knows =
+            process.is_some_and(|process| process.groups.degradation() >= Some(degradation));
+        assert!(
+            !(knows && self.gray_failure.as_ref().is_some_and(everywhere)),
+            "transfers: {} transfers leadership as {degradation:?}, although no disk is better",
+            self.slots[slot].name
+        );
+    }
+}

@@ -1,0 +1,192 @@
+//! Simulates the coordinator of requests whose counters have several owners (two-phase reservation).
+
+use std::collections::BTreeMap;
+
+use quorate_rate_limiter_core::ring::{DecideRequest, Notification};
+use quorate_rate_limiter_core::{Claim, ClaimResult, Decision, DecisionMode, TwoPhaseReservation};
+
+use super::member::{REQUEST_TIMEOUT, RETRY_INTERVAL};
+use super::oracle::UsageInFlight;
+use super::world::{Event, Frame, World};
+use crate::queue::Time;
+
+/// A two-phase request in progress.
+#[derive(Clone, Debug)]
+pub struct TwoPhaseRequest {
+    reservation: TwoPhaseReservation,
+    claims: Vec<Claim>,
+    /// When the current round started.
+    round_started: Time,
+    /// Claim groups that have no result yet.
+    outstanding: usize,
+}
+
+/// The claims of a request that go to one owner.
+#[derive(Clone, Debug)]
+pub struct ClaimGroup {
+    request: u64,
+    indexes: Vec<usize>,
+}
+
+impl World {
+    pub(super) fn start_two_phase(&mut self, at: usize, claims: &[Claim]) {
+        let (request, begun) = (self.rng.u64(1..), self.now());
+        let two_phase = TwoPhaseRequest {
+            reservation: TwoPhaseReservation::new(claims.len(), DecisionMode::Reserve(request)),
+            claims: claims.to_vec(),
+            round_started: begun,
+            outstanding: 0,
+        };
+        if let Some(process) = self.nodes[at].process.as_mut() {
+            process.two_phase.insert(request, two_phase);
+            self.run_round(at, request);
+        }
+    }
+
+    /// Sends the pending claims to their owners.
+    pub(super) fn run_round(&mut self, at: usize, request: u64) {
+        let Some(process) = self.nodes[at].process.as_mut() else {
+            return;
+        };
+        let (own, ring) = (process.id().name.clone(), process.ownership.ring().cloned());
+        let Some(two_phase) = process.two_phase.get_mut(&request) else {
+            return;
+        };
+        let ring = ring.unwrap_or_default();
+        let mut groups = BTreeMap::<Option<&str>, Vec<usize>>::new();
+        for (place, claim) in two_phase.claims.iter().enumerate() {
+            if two_phase.reservation.is_pending(place) {
+                groups
+                    .entry(ring.owner(claim.shard_key))
+                    .or_default()
+                    .push(place);
+            }
+        }
+        two_phase.outstanding = groups.len();
+        let (mode, claims) = (two_phase.reservation.mode(), two_phase.claims.clone());
+        for (owner, places) in groups {
+            let asked = places.iter().map(|place| claims[*place].clone());
+            let asked: Vec<_> = asked.collect();
+            let group = ClaimGroup {
+                request,
+                indexes: places,
+            };
+            match owner {
+                None => self.fall_back_group(at, group),
+                Some(owner) if owner == own => {
+                    let found = self.decide_as_owner(at, &asked, mode, None);
+                    self.on_group_result(at, group, found.ok());
+                }
+                Some(owner) => {
+                    let question = DecideRequest {
+                        number: self.next_request_number(at),
+                        version: ring.version,
+                        mode,
+                        claims: asked,
+                    };
+                    if let Some(process) = self.nodes[at].process.as_mut() {
+                        process.forwarded_groups.insert(question.number, group);
+                    }
+                    self.send(
+                        at,
+                        owner,
+                        Frame::Message(question.encode(), UsageInFlight::new()),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Handles an owner's results. `None` means that its counters are being handed over.
+    pub(super) fn on_group_result(
+        &mut self,
+        at: usize,
+        group: ClaimGroup,
+        found: Option<Vec<ClaimResult>>,
+    ) {
+        let (now, life, request) = (self.now(), self.nodes[at].generation, group.request);
+        let Some(process) = self.nodes[at].process.as_mut() else {
+            return;
+        };
+        let Some(two_phase) = process.two_phase.get_mut(&request) else {
+            return;
+        };
+        if found.is_none() && two_phase.round_started + REQUEST_TIMEOUT < now {
+            return self.fall_back_group(at, group);
+        }
+        two_phase.outstanding -= 1;
+        two_phase
+            .reservation
+            .record(&group.indexes, found.into_iter().flatten());
+        if two_phase.outstanding > 0 {
+            return;
+        }
+        let mode = two_phase.reservation.mode();
+        if let Some(decision) = two_phase.reservation.decision(&two_phase.claims) {
+            return self.finish_two_phase(at, request, &decision);
+        }
+        if two_phase.reservation.mode() == mode {
+            self.counters.add("retried during a handover");
+            let event = Event::RetryRound { at, life, request };
+            return self.queue.after(RETRY_INTERVAL, event);
+        }
+        two_phase.round_started = now;
+        self.run_round(at, request);
+    }
+
+    /// Decides a group by local fallback, because its owner is unreachable.
+    pub(super) fn fall_back_group(&mut self, at: usize, group: ClaimGroup) {
+        let process = self.nodes[at].process.as_ref();
+        let Some(two_phase) = process.and_then(|process| process.two_phase.get(&group.request))
+        else {
+            return;
+        };
+        let claims = group
+            .indexes
+            .iter()
+            .map(|place| two_phase.claims[*place].clone());
+        let (claims, mode) = (claims.collect::<Vec<_>>(), two_phase.reservation.mode());
+        let found = self.fall_back(at, &claims, mode);
+        self.on_group_result(at, group, Some(found));
+    }
+
+    fn finish_two_phase(&mut self, at: usize, request: u64, decision: &Decision) {
+        let process = self.nodes[at].process.as_mut();
+        let Some(two_phase) = process.and_then(|process| process.two_phase.remove(&request)) else {
+            return;
+        };
+        self.counters.add(match decision.is_allowed {
+            true => "allowed by several owners",
+            false => "refused by one of several owners",
+        });
+        self.oracle.ended(request, &two_phase.claims, decision);
+        if two_phase.reservation.to_release(decision).is_none() {
+            return;
+        }
+        self.release(at, request);
+        let own = &self.nodes[at];
+        let ring = own
+            .process
+            .as_ref()
+            .and_then(|it| it.ownership.ring().cloned());
+        let ring = ring.unwrap_or_default();
+        let owners = two_phase
+            .claims
+            .iter()
+            .filter_map(|claim| ring.owner(claim.shard_key));
+        let others: Vec<&str> = owners.filter(|owner| *owner != own.name).collect();
+        for owner in others {
+            let released = Notification::Release(request).encode();
+            self.send(at, owner, Frame::Message(released, UsageInFlight::new()));
+        }
+    }
+
+    /// Releases a request's reservations at one member.
+    pub(super) fn release(&mut self, at: usize, request: u64) {
+        let time = self.nodes[at].time(self.now());
+        if let Some(process) = self.nodes[at].process.as_mut() {
+            process.counters.release(request, time);
+            self.oracle.released(process.ownership.id(), request);
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Failover: once the old primary's lease has certainly expired, promotes the in-sync replica with the highest position. The
+//! candidates are polled first, so that the choice uses current positions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::{Controller, Effect, LastHeartbeat, Tenure, send_response};
+use crate::cluster::bus::{ControllerResponse, Position};
+use crate::cluster::map::{ClusterMap, Command, ProcessId, Shard, ordinal};
+use crate::planted::planted;
+
+/// Lease and failover state in the current controller epoch.
+#[derive(Debug, Default)]
+pub(super) struct Failover {
+    /// Per shard: the epoch, and when the latest granted renewal was received.
+    leases: BTreeMap<u32, (u64, Duration)>,
+    resigned: BTreeSet<(u32, u64)>,
+    /// Shards with a promotion in flight.
+    promoting: BTreeSet<u32>,
+    /// When the candidates of a shard were asked for their positions.
+    polling_since: BTreeMap<u32, Duration>,
+}
+
+impl Failover {
+    /// Adopts a newer map. A new primary gets one lease period to request its lease. So does every primary in a new controller
+    /// epoch, because the leases that the previous controller granted are unknown.
+    pub fn update_map(&mut self, map: &ClusterMap, now: Duration) {
+        for (number, state) in (0..).zip(&map.shards) {
+            let lease = self.leases.get(&number);
+            if lease.is_none_or(|(epoch, _)| *epoch != state.epoch) {
+                let since = match planted!(NewControllerSkipsLeaseWait) && lease.is_none() {
+                    true => Duration::ZERO,
+                    false => now,
+                };
+                self.leases.insert(number, (state.epoch, since));
+                self.polling_since.remove(&number);
+            }
+        }
+        let is_current =
+            |(shard, epoch): &(u32, u64)| map.shard(*shard).map(|it| it.epoch) == Some(*epoch);
+        self.resigned.retain(is_current);
+    }
+
+    /// Records a lease. Returns false if the primary of that epoch must not get one.
+    pub fn grant(&mut self, shard: u32, epoch: u64, received: Duration) -> bool {
+        if self.promoting.contains(&shard) || self.resigned.contains(&(shard, epoch)) {
+            return false;
+        }
+        self.polling_since.remove(&shard);
+        let lease = self.leases.entry(shard).or_insert((epoch, received));
+        lease.1 = lease.1.max(received);
+        true
+    }
+
+    /// Records that a primary has stopped serving.
+    pub fn on_resigned(&mut self, shard: u32, epoch: u64) {
+        self.resigned.insert((shard, epoch));
+    }
+
+    /// The proposal has completed.
+    pub fn on_proposal_done(&mut self) {
+        self.promoting.clear();
+    }
+}
+
+impl Controller {
+    pub(super) fn fail_over(
+        &mut self,
+        tenure: Tenure,
+        now: Duration,
+        commands: &mut Vec<Command>,
+        out: &mut Vec<Effect>,
+    ) {
+        let map = self.map.clone();
+        for (number, state) in (0..).zip(&map.shards) {
+            if !self.is_lease_expired(number, state, now) {
+                self.failover.polling_since.remove(&number);
+                continue;
+            }
+            let known = self.failover.polling_since.get(&number).copied();
+            let since = known.unwrap_or(now);
+            if known.is_none() {
+                self.failover.polling_since.insert(number, now);
+                for candidate in map.failover_candidates(state) {
+                    send_response(&candidate.name, ControllerResponse::ReportPosition, out);
+                }
+            }
+            if let Some(to) = self.best_candidate(number, since, now) {
+                self.failover.promoting.insert(number);
+                commands.push(Command::Promote {
+                    controller_epoch: tenure.epoch,
+                    shard: number,
+                    epoch: state.epoch,
+                    to,
+                });
+            }
+        }
+    }
+
+    /// Whether it is certain that no process holds the shard's lease.
+    fn is_lease_expired(&self, number: u32, state: &Shard, now: Duration) -> bool {
+        let lease_wait = match planted!(IgnoresClockDrift) {
+            true => self.settings.lease,
+            false => self.settings.lease_wait(),
+        };
+        let lease = self.failover.leases.get(&number);
+        state.primary.is_none()
+            || self.failover.resigned.contains(&(number, state.epoch))
+            || lease.is_some_and(|(_, received)| now >= *received + lease_wait)
+    }
+
+    /// The candidate with the highest position, once all have reported or timed out.
+    fn best_candidate(&self, number: u32, since: Duration, now: Duration) -> Option<ProcessId> {
+        let map = &self.map;
+        let state = map.shard(number)?;
+        let members = state.members.iter();
+        let members = members.filter_map(|name| map.nodes.get_key_value(name));
+        let members = members.map(|(name, member)| ProcessId::of((name, &member.incarnation)));
+        if map.is_lost(state) {
+            let mut alive = members.filter(|id| {
+                self.heartbeat_since(id, liveness_cutoff(now, self))
+                    .is_some()
+            });
+            return alive.next();
+        }
+        let candidates: Vec<ProcessId> = match planted!(PromotesOutOfSyncReplica) {
+            true => members.collect(),
+            false => map.failover_candidates(state).collect(),
+        };
+        let others = candidates
+            .iter()
+            .filter(|id| state.primary.as_ref() != Some(*id));
+        let reported: Vec<(Option<Position>, &ProcessId)> = others
+            .clone()
+            .filter_map(|id| Some((self.heartbeat_since(id, since)?.position, id)))
+            .filter(|(position, _)| position.is_some() || planted!(PromotesOutOfSyncReplica))
+            .collect();
+        let complete =
+            reported.len() == others.count() || now >= since + self.settings.renew_interval;
+        // Ties go to a node that the layout keeps, then to the highest ordinal, which upgrades reach first.
+        let best = reported.into_iter().max_by_key(|(position, id)| {
+            (*position, map.layout.keeps(&id.name), ordinal(&id.name))
+        });
+        let best = best.map(|(_, id)| id.clone());
+        // A primary that resigned is promoted again if there is no other candidate.
+        let gave_up = state.primary.clone().filter(|id| {
+            let resigned = &self.failover.resigned;
+            resigned.contains(&(number, state.epoch)) && self.heartbeat_since(id, since).is_some()
+        });
+        best.or(gave_up).filter(|_| complete)
+    }
+
+    fn heartbeat_since(&self, id: &ProcessId, since: Duration) -> Option<&LastHeartbeat> {
+        let heartbeat = self.heartbeats.get(&id.name);
+        heartbeat
+            .filter(|heartbeat| heartbeat.incarnation == id.incarnation && heartbeat.at >= since)
+    }
+}
+
+/// A node with a heartbeat since this time counts as alive.
+fn liveness_cutoff(now: Duration, controller: &Controller) -> Duration {
+    now.saturating_sub(controller.settings.replication_timeout)
+}

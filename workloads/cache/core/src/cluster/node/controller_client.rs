@@ -1,0 +1,82 @@
+//! Controller discovery: a node sends requests to the active controller, or tries the Raft members in turn.
+
+use std::time::Duration;
+
+use super::Effect;
+use crate::cluster::bus::{ControllerRequest, Message};
+use crate::cluster::map::Name;
+use crate::cluster::settings::Settings;
+
+/// The delay before following a redirect, so that two members that name each other cause no busy loop.
+const REDIRECT_DELAY: Duration = Duration::from_millis(10);
+
+/// Tracks the active controller and the time of the next renewal.
+#[derive(Debug)]
+pub(super) struct ControllerClient {
+    active: Option<Name>,
+    guess: usize,
+    last_heard: Duration,
+    next: Duration,
+}
+
+impl ControllerClient {
+    pub fn new(now: Duration) -> Self {
+        Self {
+            active: None,
+            guess: 0,
+            last_heard: now,
+            next: now,
+        }
+    }
+
+    /// When the next renewal is due.
+    pub fn next(&self) -> Duration {
+        self.next
+    }
+
+    /// Makes the next renewal due immediately.
+    pub fn renew_now(&mut self) {
+        self.next = Duration::ZERO;
+    }
+
+    /// Records a controller's report of the active one. Only the active controller names itself.
+    pub fn on_active_controller(&mut self, from: &Name, active: Option<Name>, now: Duration) {
+        let is_active = active.as_ref() == Some(from);
+        if is_active {
+            self.last_heard = now;
+        }
+        let changed = active.is_some() && active != self.active;
+        if changed {
+            self.active = active;
+            if !is_active {
+                self.next = self.next.min(now + REDIRECT_DELAY);
+            }
+        }
+    }
+
+    /// Whether a renewal is due. Moves on to the next member if the current one is silent.
+    pub fn is_due(&mut self, now: Duration, settings: &Settings) -> bool {
+        if now < self.next {
+            return false;
+        }
+        self.next = now + settings.renew_interval;
+        if now > self.last_heard + settings.renew_interval * 2 {
+            self.last_heard = now;
+            self.active = None;
+            self.guess += 1;
+        }
+        true
+    }
+
+    /// Sends a request to the active controller, or to the current guess.
+    pub fn send(&self, request: ControllerRequest, settings: &Settings, out: &mut Vec<Effect>) {
+        let group = &settings.group;
+        let guess = group.get(self.guess % group.len().max(1));
+        if let Some(to) = self.active.as_ref().or(guess) {
+            out.push(Effect::Send {
+                to: to.clone(),
+                message: Message::Request(request),
+            });
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! The target side of a slot migration. The snapshot and concurrent writes are appended to this shard's replication stream, so
+//! its replicas get them too. The slots are served only after the map commits the migration.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use super::history::ReplicationState;
+use super::{Effect, EngineHandle};
+use crate::CorruptFrame;
+use crate::change;
+use crate::cluster::bus::{Message, Payload, ReplicationMessage};
+use crate::cluster::map::ProcessId;
+
+/// The migrating primary.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ImportSource {
+    pub id: ProcessId,
+    /// Its epoch.
+    pub epoch: u64,
+    /// The migration's id.
+    pub migration: u64,
+}
+
+/// The state of an incoming slot migration.
+#[derive(Debug, Default)]
+pub(super) struct Importing {
+    from: Option<ImportSource>,
+    stream_id: u64,
+    next: u64,
+    last_heard: Option<Duration>,
+    /// For each applied, unacknowledged message: the next sequence number and the local offset after it.
+    unacked: VecDeque<(u64, u64)>,
+}
+
+impl Importing {
+    /// Sets or clears the primary to import from.
+    pub fn set_source(&mut self, from: Option<ImportSource>) {
+        if self.from != from {
+            self.from = from;
+            self.restart();
+        }
+    }
+
+    fn restart(&mut self) {
+        self.stream_id += 1;
+        self.next = 0;
+        self.last_heard = None;
+        self.unacked.clear();
+    }
+
+    /// Whether a message is the next in the import stream.
+    pub fn expects(
+        &mut self,
+        id: &ProcessId,
+        (epoch, stream_id, sequence): (u64, u64, u64),
+        now: Duration,
+    ) -> bool {
+        let is_source = |from: &ImportSource| from.id == *id && from.epoch == epoch;
+        if !self.from.as_ref().is_some_and(is_source) || stream_id != self.stream_id {
+            return false;
+        }
+        self.last_heard = Some(now);
+        if sequence > self.next {
+            self.restart();
+        }
+        sequence == self.next
+    }
+
+    /// Applies the next message.
+    pub fn apply(
+        &mut self,
+        payload: Payload,
+        replication: &mut ReplicationState,
+        data: &mut EngineHandle<'_>,
+    ) -> Result<(), CorruptFrame> {
+        if let Payload::Snapshot(frames) | Payload::Frames(frames) = payload {
+            data.apply(&frames)?;
+            replication
+                .backlog
+                .write(&frames, &change::touched_slots(&frames));
+        }
+        self.next += 1;
+        self.unacked
+            .push_back((self.next, replication.backlog.end()));
+        Ok(())
+    }
+
+    /// Acknowledges what all local failover candidates have (`committed`), or restarts the import if the stream is silent.
+    pub fn flush(
+        &mut self,
+        to_epoch: u64,
+        committed: u64,
+        timeout: Duration,
+        now: Duration,
+        out: &mut Vec<Effect>,
+    ) {
+        let Some(ImportSource {
+            id,
+            epoch,
+            migration,
+        }) = self.from.clone()
+        else {
+            return;
+        };
+        let stream = if self.last_heard.is_none_or(|at| now >= at + timeout) {
+            self.restart();
+            self.last_heard = Some(now);
+            let stream_id = self.stream_id;
+            ReplicationMessage::Import {
+                epoch,
+                stream_id,
+                migration,
+                to_epoch,
+            }
+        } else {
+            let held = self.unacked.partition_point(|(_, end)| *end <= committed);
+            let Some((next, _)) = self.unacked.drain(..held).next_back() else {
+                return;
+            };
+            let stream_id = self.stream_id;
+            ReplicationMessage::Ack {
+                epoch,
+                stream_id,
+                next,
+            }
+        };
+        out.push(Effect::Send {
+            to: id.name,
+            message: Message::Replication(stream),
+        });
+    }
+}

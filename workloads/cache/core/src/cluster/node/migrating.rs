@@ -1,0 +1,124 @@
+//! The source side of a slot migration. The importing primary replicates the slots like a replica. When it has almost caught
+//! up, the source closes the slots and sends the rest. When it has everything, the source asks the Raft group to commit. From
+//! then on neither side serves the slots until the map names the owner, so they never have two. Nothing more is sent either:
+//! the commit may happen at any time, and must not find a restarted snapshot.
+//!
+//! After the commit request, the slots reopen only if the target gets a new primary. The request names the old primary's epoch,
+//! so it can no longer succeed.
+
+use std::time::Duration;
+
+use super::replica_link::{ReplicaLink, SendContext};
+use super::{Effect, EngineHandle};
+use crate::cluster::map::{ClusterMap, ProcessId, Shard};
+use crate::slot::Slots;
+
+/// The state of an outgoing slot migration.
+#[derive(Debug)]
+pub(super) struct Migrating {
+    migration: u64,
+    to: ReplicaLink,
+    to_epoch: u64,
+    closed: bool,
+    /// When the commit was last requested.
+    commit_requested: Option<Duration>,
+}
+
+/// What the node has to do next for the migration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Nothing but sending.
+    None,
+    /// The slots were closed: update the engine.
+    Close,
+    /// Request the commit. The importing primary of this epoch has all the data.
+    Commit { to_epoch: u64 },
+}
+
+impl Migrating {
+    /// Starts or restarts the transfer, if the map names the sender as the importer. Stale requests are ignored.
+    pub fn on_import_request(
+        before: Option<Self>,
+        state: &Shard,
+        map: &ClusterMap,
+        (from, stream_id, migration_id, to_epoch): (&ProcessId, u64, u64, u64),
+        now: Duration,
+    ) -> Option<Self> {
+        let migration = state.migration.as_ref()?;
+        let target = map.shard(migration.to);
+        let is_importer =
+            |target: &Shard| target.epoch == to_epoch && target.primary.as_ref() == Some(from);
+        let serves =
+            |migrating: &Self| migrating.to.stream_id >= stream_id || migrating.may_be_committed();
+        let is_meant = migration.id == migration_id && target.is_some_and(is_importer);
+        if !is_meant || before.as_ref().is_some_and(serves) {
+            return before;
+        }
+        Some(Self {
+            migration: migration_id,
+            to: ReplicaLink::for_import(from.clone(), stream_id, migration.slots.clone(), now),
+            to_epoch,
+            closed: false,
+            commit_requested: None,
+        })
+    }
+
+    /// Whether this is the given migration, to the primary of the given epoch.
+    pub fn is_for(&self, migration: u64, to_epoch: u64) -> bool {
+        (self.migration, self.to_epoch) == (migration, to_epoch)
+    }
+
+    /// Whether the target may already own the slots.
+    fn may_be_committed(&self) -> bool {
+        self.commit_requested.is_some()
+    }
+
+    pub fn on_ack(&mut self, id: &ProcessId, stream_id: u64, next: u64, now: Duration) {
+        if self.to.id == *id && self.to.stream_id == stream_id {
+            self.to.on_ack(next, now);
+        }
+    }
+
+    /// Whether the source has stopped serving the slots.
+    pub fn is_closed(&self) -> bool {
+        self.closed
+    }
+
+    pub fn advance(
+        &mut self,
+        context: &SendContext<'_>,
+        data: &mut EngineHandle<'_>,
+        out: &mut Vec<Effect>,
+    ) -> Step {
+        if !self.may_be_committed() {
+            self.to.send_pending(context, data, false, out);
+            let lag = self.to.lag(context.history.backlog.end());
+            if !self.closed {
+                self.closed = lag <= 1;
+                return if self.closed { Step::Close } else { Step::None };
+            }
+            if lag > 0 {
+                return Step::None;
+            }
+        }
+        if self
+            .commit_requested
+            .is_some_and(|at| context.now < at + context.heartbeat_interval)
+        {
+            return Step::None;
+        }
+        self.commit_requested = Some(context.now);
+        let to_epoch = self.to_epoch;
+        Step::Commit { to_epoch }
+    }
+}
+
+/// The slots that a primary serves: its shard's, except those closed for migration.
+pub(super) fn served_slots(state: &Shard, migrating: Option<&Migrating>) -> Slots {
+    let mut slots = state.slots.clone();
+    let migration = state.migration.as_ref();
+    if let Some(migration) = migration.filter(|_| migrating.is_some_and(Migrating::is_closed)) {
+        migration.slots.iter().for_each(|slot| slots.remove(slot));
+    }
+    slots
+}

@@ -1,0 +1,132 @@
+//! Command errors. The texts match Redis's, because clients parse them.
+
+use quorate_resp::Args;
+use thiserror::Error;
+
+use super::Command;
+use crate::engine::{Wait, WriteError};
+
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub(crate) enum CommandError {
+    #[error("ERR unknown command '{name}', with args beginning with: {words}")]
+    Unknown { name: String, words: String },
+    #[error("ERR unknown subcommand '{word}'. Try {command} HELP.")]
+    Subcommand { word: String, command: String },
+    #[error("ERR wrong number of arguments for '{0}' command")]
+    Arity(&'static str),
+    #[error("ERR syntax error")]
+    Syntax,
+    #[error("WRONGTYPE Operation against a key holding the wrong kind of value")]
+    WrongType,
+    #[error("ERR value is not an integer or out of range")]
+    NotInteger,
+    #[error("ERR value is not a valid float")]
+    NotFloat,
+    #[error("ERR value is out of range, must be positive")]
+    NotPositive,
+    #[error("ERR hash value is not an integer")]
+    HashNotInteger,
+    #[error("ERR hash value is not a float")]
+    HashNotFloat,
+    #[error("ERR increment or decrement would overflow")]
+    Overflow,
+    #[error("ERR increment would produce NaN or Infinity")]
+    NotFinite,
+    #[error("ERR offset is out of range")]
+    Offset,
+    #[error("ERR bit offset is not an integer or out of range")]
+    BitOffset,
+    #[error("ERR bit is not an integer or out of range")]
+    Bit,
+    #[error("ERR string exceeds maximum allowed size (proto-max-bulk-len)")]
+    TooLong,
+    #[error("ERR invalid expire time in '{0}' command")]
+    ExpireTime(&'static str),
+    #[error("ERR no such key")]
+    NoSuchKey,
+    #[error("ERR invalid cursor")]
+    Cursor,
+    #[error("ERR DB index is out of range")]
+    Database,
+    #[error("ERR source and destination objects are the same")]
+    SameObject,
+    #[error("ERR MULTI calls can not be nested")]
+    Nested,
+    #[error("ERR {0} without MULTI")]
+    WithoutMulti(&'static str),
+    #[error("ERR WATCH inside MULTI is not allowed")]
+    WatchInMulti,
+    #[error("ERR Command not allowed inside a transaction")]
+    NotInTransaction,
+    #[error("EXECABORT Transaction discarded because of previous errors.")]
+    ExecAbort,
+    #[error("NOAUTH Authentication required.")]
+    NoAuth,
+    #[error(
+        "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> \
+         option can be used to authenticate the client and select the RESP protocol version at the same time"
+    )]
+    HelloFirst,
+    #[error("WRONGPASS invalid username-password pair or user is disabled.")]
+    WrongPass,
+    #[error("NOPROTO unsupported protocol version")]
+    NoProto,
+    #[error("READONLY You can't write against a read only replica.")]
+    ReadOnly,
+    #[error("CROSSSLOT Keys in request don't hash to the same slot")]
+    CrossSlot,
+    #[error("{0}")]
+    Write(WriteError),
+    /// An error specific to one command.
+    #[error("ERR {0}")]
+    Other(String),
+}
+
+impl CommandError {
+    /// The error for an unknown command, with its name and arguments truncated as in Redis.
+    pub fn unknown(args: Args<'_>) -> Self {
+        let shorten =
+            |word: &[u8]| String::from_utf8_lossy(&word[..word.len().min(128)]).into_owned();
+        let mut words = String::new();
+        for word in args.from(1).iter() {
+            if words.len() >= 128 {
+                break;
+            }
+            words += &format!("'{}' ", shorten(word));
+        }
+        Self::Unknown {
+            name: args.get(0).map(shorten).unwrap_or_default(),
+            words,
+        }
+    }
+
+    pub fn other(words: impl Into<String>) -> Self {
+        Self::Other(words.into())
+    }
+}
+
+impl From<WriteError> for CommandError {
+    fn from(error: WriteError) -> Self {
+        Self::Write(error)
+    }
+}
+
+/// Any end of a command other than a normal reply.
+#[derive(Clone, Debug)]
+pub(crate) enum Stop {
+    Error(CommandError),
+    /// The reply is written; close the connection after it.
+    Close,
+    /// Another node serves this slot.
+    Redirect(u16),
+    /// The server executes this command.
+    Server(&'static Command),
+    /// The server replies once replicas have the client's writes.
+    Wait(Wait),
+}
+
+impl<R: Into<CommandError>> From<R> for Stop {
+    fn from(error: R) -> Self {
+        Self::Error(error.into())
+    }
+}

@@ -1,0 +1,102 @@
+//! Applies a primary's replicated changes to the keyspace.
+
+use super::keyspace::{Keyspace, MAX_VALUE_LEN};
+use crate::change::{Change, CorruptFrame};
+use crate::memory::EntryLayout;
+use crate::slot::Slots;
+
+use super::index::{DATABASES, Key};
+
+impl Keyspace {
+    /// Applies one replicated change.
+    pub fn apply_change(&mut self, change: Change<'_>) -> Result<(), CorruptFrame> {
+        let result = match change {
+            Change::Put {
+                database,
+                key,
+                kind,
+                expires,
+                value,
+            } => {
+                let key = self.checked_key(database, key)?;
+                let layout = EntryLayout {
+                    kind,
+                    database,
+                    key: key.name.len(),
+                    value: value.len(),
+                    expires,
+                };
+                self.put(&key, layout, |to| to.copy_from_slice(value))
+                    .map(drop)
+            }
+            Change::Delete { database, key } => {
+                let key = self.checked_key(database, key)?;
+                if let Some(addr) = self.index.find(&self.pages, &key) {
+                    self.delete(addr);
+                }
+                Ok(())
+            }
+            Change::Expire {
+                database,
+                key,
+                expires,
+            } => {
+                let key = self.checked_key(database, key)?;
+                match self.index.find(&self.pages, &key) {
+                    Some(addr) => self.expire(&key, addr, expires),
+                    None => Ok(()),
+                }
+            }
+            Change::Splice {
+                database,
+                key,
+                offset,
+                removed,
+                bytes,
+            } => {
+                let key = self.checked_key(database, key)?;
+                if offset > MAX_VALUE_LEN || removed > MAX_VALUE_LEN || bytes.len() > MAX_VALUE_LEN
+                {
+                    return Err(CorruptFrame);
+                }
+                match self.index.find(&self.pages, &key) {
+                    Some(addr) => self
+                        .splice(&key, addr, offset..offset + removed, bytes)
+                        .map(drop),
+                    None => Ok(()),
+                }
+            }
+            Change::Flush { database } if database < DATABASES => {
+                self.clear(database);
+                Ok(())
+            }
+            Change::Flush { .. } => return Err(CorruptFrame),
+            Change::Drop { slots } => {
+                self.drop_slots(&slots);
+                Ok(())
+            }
+        };
+        // A replica that cannot store an entry has diverged from its primary.
+        result.map_err(|_| CorruptFrame)
+    }
+
+    fn checked_key<'a>(&self, database: u8, name: &'a [u8]) -> Result<Key<'a>, CorruptFrame> {
+        match database < DATABASES {
+            true => Ok(self.key(database, name)),
+            false => Err(CorruptFrame),
+        }
+    }
+
+    /// Deletes everything in these slots.
+    pub fn drop_slots(&mut self, slots: &Slots) {
+        self.journal.drop_slots(slots);
+        let was_enabled = self.journal.pause();
+        if self.has_keys_outside(slots) {
+            slots.iter().for_each(|slot| self.clear_slot(0, slot));
+        } else if self.len(0) > 0 {
+            // Frees whole pages instead of visiting each key.
+            self.clear(0);
+        }
+        self.journal.resume(was_enabled);
+    }
+}

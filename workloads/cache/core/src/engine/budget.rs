@@ -1,0 +1,168 @@
+//! The memory budget. Keys are evicted before memory is allocated, for entries and for a request's temporary needs.
+
+use super::keyspace::{Keyspace, WriteError};
+use super::{MemoryUsage, Settings};
+use crate::memory::EntryAddr;
+
+/// A request may use this much without a reservation.
+pub(super) const UNRESERVED_BYTES: usize = 256 << 10;
+/// A request may reserve at most 1/N of the memory.
+const REQUEST_DIVISOR: usize = 4;
+/// A request's journal frame may be 1/N of the memory. A replica buffers the whole frame before it can free any key.
+const FRAME_DIVISOR: usize = 16;
+/// The names of the keys evicted for one frame may be 1/N. For long keys, journalling the eviction costs more than it frees.
+const EVICTED_KEYS_DIVISOR: usize = 32;
+/// A replica cannot evict, so it may exceed the budget by 1/N for its own clients.
+const REPLICA_CLIENTS_DIVISOR: usize = 32;
+
+/// The memory limit and the reservations against it.
+#[derive(Debug)]
+pub(super) struct Budget {
+    bytes: usize,
+    /// The configured limit. `CONFIG SET maxmemory` can only go lower.
+    configured: usize,
+    /// Memory outside the engine: the program, connections and the replication backlog.
+    external: usize,
+    /// Reserved for the current request: its reply, or the state that it adds to its session.
+    transient: usize,
+    /// The number of temporary copies of a write.
+    pub copies: usize,
+}
+
+impl Budget {
+    pub fn new(settings: &Settings) -> Self {
+        Self {
+            bytes: settings.memory as usize,
+            configured: settings.memory as usize,
+            external: 0,
+            transient: 0,
+            copies: 1,
+        }
+    }
+}
+
+impl Keyspace {
+    /// Allocates a chunk. This may move or evict other entries.
+    pub(super) fn allocate(&mut self, size: usize) -> Result<EntryAddr, WriteError> {
+        if size > self.page_limit(size) && !self.is_replica {
+            return Err(WriteError::OutOfMemory);
+        }
+        loop {
+            if let Some(addr) = self.pages.allocate(size, self.page_limit(size)) {
+                return Ok(addr);
+            }
+            if !self.reclaim() {
+                // A replica must store everything that its primary has, even beyond the budget.
+                let limit = if self.is_replica { usize::MAX } else { 0 };
+                return self
+                    .pages
+                    .allocate(size, limit)
+                    .ok_or(WriteError::OutOfMemory);
+            }
+        }
+    }
+
+    /// Frees some memory, if possible. A replica never evicts: its primary decides that.
+    fn reclaim(&mut self) -> bool {
+        let may_evict = !self.is_replica
+            && self.journal.deleted() <= self.budget.configured / EVICTED_KEYS_DIVISOR;
+        self.pages.trim() || self.defragment() || may_evict && self.evict()
+    }
+
+    /// The memory available to pages when an entry of this size is added. Headroom is kept for returning, moving or replicating
+    /// the largest value, so that reading a value never evicts it.
+    fn page_limit(&self, size: usize) -> usize {
+        let (budget, value) = (&self.budget, self.pages.largest_dedicated().max(size));
+        let temporary =
+            value.max(budget.transient) + budget.copies * value.max(self.journal.written());
+        let taken = self.overhead() + budget.external + temporary;
+        budget.bytes.saturating_sub(taken)
+    }
+
+    /// The memory of the index and other metadata.
+    fn overhead(&self) -> usize {
+        self.index.bytes()
+            + self.policy.size()
+            + self.versions.size()
+            + self.leases.size()
+            + self.large_hashes.size()
+    }
+
+    /// Evicts until memory is within the budget, as far as possible.
+    pub fn enforce_budget(&mut self) {
+        while self.pages.bytes() > self.page_limit(0) && self.reclaim() {}
+    }
+
+    /// The most that can be used outside the engine after evicting everything evictable.
+    pub(super) fn max_external_bytes(&self) -> usize {
+        let mut max = self.budget.bytes;
+        let mut unevictable = self.overhead();
+        if self.is_replica {
+            max += max / REPLICA_CLIENTS_DIVISOR;
+            // The primary may send the largest value at any time.
+            unevictable += self.pages.bytes() + self.pages.largest_dedicated();
+        }
+        max.saturating_sub(unevictable)
+    }
+
+    /// Reserves temporary memory for the current request.
+    pub fn reserve_transient(&mut self, bytes: usize) -> Result<(), WriteError> {
+        if bytes <= UNRESERVED_BYTES {
+            return Ok(());
+        }
+        let held = self.budget.external + bytes;
+        if bytes > self.budget.configured / REQUEST_DIVISOR || held > self.max_external_bytes() {
+            return Err(WriteError::OutOfMemory);
+        }
+        self.budget.transient = bytes;
+        self.enforce_budget();
+        match self.is_replica || self.pages.bytes() + held <= self.max_external_bytes() {
+            true => Ok(()),
+            false => Err(WriteError::OutOfMemory),
+        }
+    }
+
+    /// Releases the reservation and ends the request's journal frame.
+    pub(super) fn finish_request(&mut self) {
+        self.budget.transient = 0;
+        self.journal.end_frame();
+    }
+
+    /// Checks that the journal frame has room for `bytes` more. The next value is not counted, so a single value may exceed the
+    /// limit.
+    pub fn check_frame_size(&self, bytes: impl FnOnce() -> usize) -> Result<(), WriteError> {
+        let max = self.budget.configured / FRAME_DIVISOR;
+        match self.journal.is_enabled() && self.journal.written() + bytes() > max {
+            true => Err(WriteError::FrameTooLarge),
+            false => Ok(()),
+        }
+    }
+
+    pub fn memory_usage(&self) -> MemoryUsage {
+        MemoryUsage {
+            budget: self.budget.bytes as u64,
+            entries: self.pages.bytes() as u64,
+            index: self.overhead() as u64,
+            external: self.budget.external as u64,
+        }
+    }
+
+    pub fn set_external_bytes(&mut self, bytes: u64) {
+        self.budget.external = bytes as usize;
+        self.enforce_budget();
+    }
+
+    /// Lowers the limit, or restores it with `None`. Returns false if `bytes` exceeds the configured limit.
+    pub fn set_maxmemory(&mut self, bytes: Option<u64>) -> bool {
+        let bytes = bytes.map_or(self.budget.configured, |bytes| bytes as usize);
+        if bytes > self.budget.configured {
+            return false;
+        }
+        self.budget.bytes = bytes;
+        self.enforce_budget();
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests;

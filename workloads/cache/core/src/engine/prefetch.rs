@@ -1,0 +1,78 @@
+//! Prefetches the entries of pipelined requests into the CPU cache.
+//!
+//! With a million entries, each lookup has several cache misses. They add up when a whole request runs between lookups, but
+//! overlap when the lookups run back to back.
+
+use std::hint::black_box;
+
+use quorate_resp::Parser;
+
+use super::{Engine, Key};
+use crate::Session;
+
+/// The number of requests prefetched together.
+const BATCH: usize = 16;
+/// The CPU's cache line size.
+const CACHE_LINE: usize = 64;
+
+/// Parses ahead in a client's input and touches the entries that it names.
+#[derive(Debug, Default)]
+pub struct Prefetcher(Parser);
+
+impl Prefetcher {
+    /// Prefetches the entries of the next requests. Returns the length of those requests in bytes.
+    pub fn prefetch(&mut self, engine: &Engine, session: &Session, input: &[u8]) -> usize {
+        let mut keys = [None; BATCH];
+        let mut at = 0;
+        for key in &mut keys {
+            let rest = &input[at..];
+            let Ok(Some(taken)) = self.0.read(rest) else {
+                if !rest.is_empty() {
+                    self.0 = Parser::default();
+                }
+                break;
+            };
+            // For nearly all commands this is the first key. Otherwise the lookup just misses.
+            let name = self.0.args(rest).get(1);
+            *key = name.map(|name| Key {
+                name: &[],
+                ..engine.keyspace.key(session.database, name)
+            });
+            at += taken;
+        }
+        engine.prefetch_entries(&keys);
+        at
+    }
+}
+
+impl Engine {
+    fn prefetch_entries(&self, keys: &[Option<Key<'static>>; BATCH]) {
+        let mut addrs = [None; BATCH];
+        for (key, addr) in keys.iter().zip(&mut addrs) {
+            *addr = key.and_then(|key| self.keyspace.index.find_by_hash(&key));
+        }
+        for addr in addrs.into_iter().flatten() {
+            let chunk = self.keyspace.pages.chunk(addr);
+            black_box((chunk.first().copied(), chunk.get(CACHE_LINE).copied()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Settings;
+
+    #[test]
+    fn only_complete_requests_are_prefetched() {
+        let (mut prefetcher, engine) = (Prefetcher::default(), Engine::new(Settings::default()));
+        let mut prefetch = |input: &[u8]| prefetcher.prefetch(&engine, &Session::new(1), input);
+        let get = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
+        assert_eq!(prefetch(&get.repeat(3)), 3 * get.len());
+        assert_eq!(prefetch(&get.repeat(BATCH + 3)), BATCH * get.len());
+        // A partial or malformed request is left to the real parser, and does not affect the next call.
+        assert_eq!(prefetch(&get.repeat(3)[..2 * get.len() + 9]), 2 * get.len());
+        assert_eq!(prefetch(&[&get[..], b"*1\r\nfooz\r\n"].concat()), get.len());
+        assert_eq!(prefetch(b"get k\r\nping\r\n"), 13);
+    }
+}

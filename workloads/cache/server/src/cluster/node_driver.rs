@@ -1,0 +1,271 @@
+//! The node's driver on the data thread: connects its state machine to the bus, the clock and waiting connections.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_cache_core::cluster::member::{
+    AdmitError, Barrier, Effect, EngineHandle, Input, Node, Release, Route, WaitError,
+};
+use quorate_cache_core::cluster::{
+    ClusterMap, ControllerRequest, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
+};
+use quorate_cache_core::{Engine, Millis};
+use quorate_node::bus::Bus;
+use tokio::sync::{Notify, mpsc, watch};
+
+use super::clock::Clock;
+
+/// The node's status, as published to other threads.
+#[derive(Clone, Debug, Default)]
+pub struct NodeStatus {
+    /// Its role.
+    pub role: Role,
+    /// Whether it fulfils its role: a primary has its lease, a replica is in sync.
+    pub is_ready: bool,
+    /// Whether it has the only live copy of a shard that should be replicated.
+    pub is_only_copy: bool,
+    /// The latest known map.
+    pub map: Arc<ClusterMap>,
+    /// The reason, if the process must exit.
+    pub fatal: Option<&'static str>,
+    /// Graceful shutdown is complete.
+    pub is_shut_down: bool,
+}
+
+/// Runs a [`Node`] and carries out its effects.
+pub struct NodeDriver {
+    node: Node,
+    clock: Clock,
+    bus: Bus,
+    controller: mpsc::Sender<(ProcessId, ControllerRequest)>,
+    status: watch::Sender<NodeStatus>,
+    effects: Vec<Effect>,
+    /// The connections that wait for the next round.
+    waiting: Vec<Waker>,
+    /// See [`Node::should_throttle_writes`]; as of the latest write or round.
+    throttles_writes: bool,
+    /// See [`Node::is_failing_over`]; as of the latest round.
+    is_failing_over: bool,
+    /// Notified after a write, to schedule a flush.
+    pub flush_needed: Rc<Notify>,
+}
+
+impl NodeDriver {
+    /// Creates the driver of an idle node.
+    pub fn new(
+        (id, endpoint, settings): (ProcessId, Endpoint, Settings),
+        clock: Clock,
+        bus: Bus,
+        controller: mpsc::Sender<(ProcessId, ControllerRequest)>,
+        status: watch::Sender<NodeStatus>,
+    ) -> Self {
+        Self {
+            node: Node::new(id, endpoint, settings, clock.now()),
+            clock,
+            bus,
+            controller,
+            status,
+            effects: Vec::new(),
+            waiting: Vec::new(),
+            throttles_writes: false,
+            is_failing_over: false,
+            flush_needed: Rc::default(),
+        }
+    }
+
+    /// Handles one input and flushes.
+    pub fn step(&mut self, input: Input, engine: &mut Engine, now: Millis) {
+        let data = &mut EngineHandle { engine, now };
+        self.node
+            .step(input, self.clock.now(), data, &mut self.effects);
+        self.flush(engine, now);
+    }
+
+    /// Handles a message from another member.
+    ///
+    /// # Errors
+    /// The message cannot be decoded.
+    pub fn on_bus_message(
+        &mut self,
+        message: Bytes,
+        engine: &mut Engine,
+        now: Millis,
+    ) -> std::io::Result<()> {
+        let Envelope { from, message } =
+            Envelope::decode(message).map_err(std::io::Error::other)?;
+        match message {
+            // Drop the request if the controller is slow: the node retries.
+            Message::Request(request) => drop(self.controller.try_send((from, request))),
+            message => self.step(Input::Message { from, message }, engine, now),
+        }
+        Ok(())
+    }
+
+    /// Sends a message of the local controller.
+    pub fn send_from_controller(
+        &mut self,
+        to: Name,
+        message: Message,
+        engine: &mut Engine,
+        now: Millis,
+    ) {
+        self.effects.push(Effect::Send { to, message });
+        self.flush(engine, now);
+    }
+
+    /// Ends a round: sends writes to the replicas, and wakes the waiting connections.
+    pub fn flush(&mut self, engine: &mut Engine, now: Millis) {
+        let data = &mut EngineHandle { engine, now };
+        self.node.flush(self.clock.now(), data, &mut self.effects);
+        self.node.poll_failures(self.clock.now(), &mut self.effects);
+        while !self.effects.is_empty() {
+            for effect in std::mem::take(&mut self.effects) {
+                self.apply_effect(effect, data);
+            }
+        }
+        self.publish();
+        if self.throttles_writes {
+            // The first connection to wake may use all the backlog's room, so vary the order for fairness.
+            fastrand::shuffle(&mut self.waiting);
+        }
+        self.throttles_writes = self.node.should_throttle_writes(self.clock.now());
+        self.is_failing_over = self.node.is_failing_over(self.clock.now());
+        self.waiting.drain(..).for_each(Waker::wake);
+    }
+
+    fn apply_effect(&mut self, effect: Effect, data: &mut EngineHandle<'_>) {
+        match effect {
+            Effect::Send { to, message } if to == self.node.id().name => match message {
+                Message::Request(request) => {
+                    drop(self.controller.try_send((self.node.id().clone(), request)))
+                }
+                message => {
+                    let from = self.node.id().clone();
+                    let input = Input::Message { from, message };
+                    self.node
+                        .step(input, self.clock.now(), data, &mut self.effects);
+                }
+            },
+            Effect::Send { to, message } => {
+                let from = self.node.id().clone();
+                self.bus.send(&to, Envelope { from, message }.encode());
+            }
+            Effect::RoleChanged(role) => tracing::info!(?role, "role changed"),
+            Effect::ShutdownComplete => {
+                self.status.send_modify(|status| status.is_shut_down = true)
+            }
+            Effect::Fatal(why) => self.status.send_modify(|status| status.fatal = Some(why)),
+        }
+    }
+
+    fn publish(&self) {
+        let (role, map) = (self.node.role(), self.node.map());
+        let is_ready = match role {
+            // An idle node only redirects clients.
+            Role::Idle => map.has_all_members() && map.is_registered(self.node.id()),
+            Role::Primary { .. } => self.node.admits(false, self.clock.now()).is_ok(),
+            Role::Replica { .. } => {
+                let id = self.node.id();
+                self.node.is_complete()
+                    && self.node.shard().is_some_and(|state| state.has_in_sync(id))
+            }
+        };
+        let is_only_copy = self.node.is_only_copy(self.clock.now());
+        self.status.send_if_modified(|status| {
+            let changed = status.map.version != map.version
+                || (status.role, status.is_ready, status.is_only_copy)
+                    != (role, is_ready, is_only_copy);
+            if changed {
+                (status.role, status.is_ready, status.is_only_copy) =
+                    (role, is_ready, is_only_copy);
+                status.map = Arc::clone(map);
+            }
+            changed
+        });
+    }
+
+    /// The time until the next tick.
+    pub fn until_deadline(&self) -> Duration {
+        self.node.deadline().saturating_sub(self.clock.now())
+    }
+
+    /// Checks whether a request with keys may run now.
+    ///
+    /// # Errors
+    /// The Redis error to reply with.
+    pub fn admits(&self, writes: bool) -> Result<(), AdmitError> {
+        self.node.admits(writes, self.clock.now())
+    }
+
+    /// Where a slot is served.
+    pub fn route(&self, slot: u16) -> Route<'_> {
+        let own = self.map().nodes.get(&self.node.id().name);
+        match self.node.route(slot) {
+            // This pod's previous process was the primary. A redirect would loop until the failover.
+            Route::Moved(to) if own.is_some_and(|own| own.endpoint == *to) => Route::Down,
+            route => route,
+        }
+    }
+
+    /// Moves the last command's writes to the backlog. Returns the reply's barrier, and whether it wrote.
+    pub fn on_executed(&mut self, engine: &mut Engine, now: Millis) -> (Barrier, bool) {
+        let before = self.node.offset();
+        let barrier = self.node.on_executed(&mut EngineHandle { engine, now });
+        let wrote = self.node.offset() != before;
+        if wrote {
+            self.flush_needed.notify_one();
+            self.throttles_writes = self.node.should_throttle_writes(self.clock.now());
+        }
+        (barrier, wrote)
+    }
+
+    /// Whether replies may be sent. If they must wait, `cx` is woken after the next round.
+    pub fn release(&mut self, barrier: Barrier, cx: &Context<'_>) -> Release {
+        let release = self.node.release(barrier, self.clock.now());
+        if release == Release::Wait {
+            self.wake_later(cx);
+        }
+        release
+    }
+
+    /// The number of healthy replicas that have acknowledged a barrier.
+    ///
+    /// # Errors
+    /// This node is not the primary of the barrier's epoch.
+    pub fn count_acked_replicas(&self, wrote: Barrier) -> Result<usize, WaitError> {
+        self.node.count_acked_replicas(wrote, self.clock.now())
+    }
+
+    /// Whether writes wait, for slow replicas or for the end of a failover.
+    pub fn pauses_writes(&self) -> bool {
+        self.throttles_writes || self.is_failing_over
+    }
+
+    /// Whether reads wait too: a failover is in progress and this member has no lease.
+    pub fn pauses_reads(&self) -> bool {
+        self.is_failing_over && self.admits(false).is_err()
+    }
+
+    /// See [`Node::slots_ok`].
+    pub fn slots_ok(&self) -> usize {
+        self.node.slots_ok(self.clock.now())
+    }
+
+    /// Wakes `cx` after the next round.
+    pub fn wake_later(&mut self, cx: &Context<'_>) {
+        self.waiting.push(cx.waker().clone());
+    }
+
+    /// The latest known map.
+    pub fn map(&self) -> &ClusterMap {
+        self.node.map()
+    }
+
+    /// The node's state machine.
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+}

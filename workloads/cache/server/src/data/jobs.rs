@@ -1,0 +1,174 @@
+//! Jobs: how other threads access the keyspace. A job runs atomically on the data thread. Like a connection's reply, its result
+//! is returned only when its barrier holds.
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Instant;
+
+use quorate_cache_core::cluster::member::{Barrier, Release};
+use quorate_cache_core::{Millis, Session};
+use quorate_resp::Request;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::spawn_local;
+
+use super::clients::Client;
+use super::external_memory::{Reservation, ReserveError};
+use super::resp_value::RespValue;
+use super::server::Server;
+use super::{now, requests};
+
+/// The capacity of the job queue. Further callers wait.
+const QUEUE_CAPACITY: usize = 1024;
+
+type Job = Box<dyn FnOnce(&mut JobContext<'_>) -> Completion + Send>;
+/// Delivers a job's result to its caller.
+type Completion = Box<dyn FnOnce() + Send>;
+
+/// The job's effect may be lost, or the data thread has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OutcomeUnknown;
+
+/// Submits jobs to the data thread.
+#[derive(Clone)]
+pub struct DataHandle(mpsc::Sender<Job>);
+
+/// The data thread's end of the job queue.
+pub struct JobReceiver(mpsc::Receiver<Job>);
+
+/// Creates the job queue.
+pub fn job_channel() -> (DataHandle, JobReceiver) {
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    (DataHandle(sender), JobReceiver(receiver))
+}
+
+impl DataHandle {
+    /// Runs a job, and waits until its result may be released.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&mut JobContext<'_>) -> T + Send + 'static,
+    ) -> Result<T, OutcomeUnknown> {
+        let (sender, receiver) = oneshot::channel();
+        let job: Job = Box::new(move |context| {
+            let result = job(context);
+            // The caller may have been cancelled.
+            Box::new(move || drop(sender.send(result)))
+        });
+        self.0.send(job).await.map_err(|_| OutcomeUnknown)?;
+        receiver.await.map_err(|_| OutcomeUnknown)
+    }
+}
+
+/// Lets a job run commands, like a newly connected client.
+pub struct JobContext<'s> {
+    server: &'s mut Server,
+    client: &'s Client,
+    session: Session,
+    now: Millis,
+    barrier: Barrier,
+}
+
+impl JobContext<'_> {
+    /// Runs a command.
+    pub fn execute(&mut self, request: &Request) -> RespValue {
+        let (server, length) = (&mut *self.server, request.size());
+        let executed = requests::execute(
+            server,
+            self.client,
+            &mut self.session,
+            request.args(),
+            length,
+            self.now,
+        );
+        if executed.wrote || self.barrier == Barrier::default() {
+            self.barrier = executed.barrier;
+        }
+        match server.take_output() {
+            Ok(mut reply) => RespValue::parse(&mut reply).unwrap_or(RespValue::TooLarge),
+            Err(ReserveError(words)) => RespValue::Error(words.to_owned()),
+        }
+    }
+
+    /// Grows a reservation for another thread, evicting keys if needed. It requires authentication.
+    ///
+    /// # Errors
+    /// The client is not authenticated, or there is not enough memory.
+    pub fn reserve(
+        &mut self,
+        reservation: &mut Reservation,
+        more: usize,
+    ) -> Result<(), ReserveError> {
+        if self.server.needs_auth(&self.session) {
+            return Err(ReserveError("NOAUTH Authentication required"));
+        }
+        self.server.reserve(reservation, more)?;
+        self.server.report_growth();
+        Ok(())
+    }
+
+    /// Runs a command given by its arguments.
+    pub fn command<const N: usize>(&mut self, words: [&[u8]; N]) -> RespValue {
+        self.execute(&Request::of(words))
+    }
+
+    /// Sets the requests per second from which a key is hot.
+    pub fn set_hot_key_requests(&mut self, requests: u32) {
+        self.server.engine.set_hot_key_requests(requests);
+    }
+}
+
+impl JobReceiver {
+    /// Runs jobs until all handles are dropped.
+    pub async fn run(mut self, server: Rc<RefCell<Server>>) {
+        let client = Client::internal(now());
+        while let Some(job) = self.0.recv().await {
+            // Any job may write, so all wait while writes are paused.
+            poll_fn(|cx| server.borrow_mut().poll_writable(cx)).await;
+            let (complete, barrier) = {
+                let server = &mut *server.borrow_mut();
+                let begun = Instant::now();
+                let mut context = JobContext {
+                    client: &client,
+                    session: Session::new(client.id),
+                    now: now(),
+                    barrier: Barrier::default(),
+                    server,
+                };
+                let complete = job(&mut context);
+                let barrier = context.barrier;
+                let seconds = begun.elapsed().as_secs_f64();
+                context.server.metrics.seconds.observe(seconds);
+                context.server.sample_rss(context.now);
+                context.server.report_growth();
+                (complete, barrier)
+            };
+            if barrier == Barrier::default() {
+                complete();
+                continue;
+            }
+            let server = Rc::clone(&server);
+            spawn_local(async move {
+                if wait_for_barrier(&server, barrier).await {
+                    complete();
+                }
+            });
+        }
+    }
+}
+
+/// Waits until a barrier holds. Returns false if it never will.
+async fn wait_for_barrier(server: &RefCell<Server>, barrier: Barrier) -> bool {
+    poll_fn(|cx| {
+        let release = match &mut server.borrow_mut().driver {
+            Some(driver) => driver.release(barrier, cx),
+            None => Release::Send,
+        };
+        match release {
+            Release::Send => Poll::Ready(true),
+            Release::Discard => Poll::Ready(false),
+            Release::Wait => Poll::Pending,
+        }
+    })
+    .await
+}

@@ -1,0 +1,79 @@
+//! Parses RESP replies for in-process callers, such as the HTTP API.
+
+use bytes::Bytes;
+use quorate_resp::integer;
+
+/// A parsed RESP2 reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RespValue {
+    /// A simple string, such as `+OK`.
+    Status,
+    /// An error with its text.
+    Error(String),
+    /// An integer.
+    Integer(i64),
+    /// A bulk string.
+    Bulk(Bytes),
+    /// A null bulk string or array.
+    Null,
+    /// An array.
+    Array(Vec<RespValue>),
+    /// The reply exceeded the output limit.
+    TooLarge,
+}
+
+impl RespValue {
+    /// Parses and consumes the next reply.
+    pub fn parse(bytes: &mut Bytes) -> Option<Self> {
+        let end = bytes.windows(2).position(|end| end == b"\r\n")?;
+        let line = bytes.split_to(end + 2).slice(..end);
+        let (kind, rest) = line.split_first()?;
+        let count = || usize::try_from(integer(rest)?).ok();
+        Some(match kind {
+            b'+' => Self::Status,
+            b'-' => Self::Error(String::from_utf8_lossy(rest).into_owned()),
+            b':' => Self::Integer(integer(rest)?),
+            b'$' => match count() {
+                Some(length) if length + 2 <= bytes.len() => {
+                    Self::Bulk(bytes.split_to(length + 2).slice(..length))
+                }
+                Some(_) => return None,
+                None => Self::Null,
+            },
+            b'*' => match count() {
+                Some(count) => Self::Array((0..count).map_while(|_| Self::parse(bytes)).collect()),
+                None => Self::Null,
+            },
+            _ => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replies_are_parsed() {
+        let value = |text: &'static str| RespValue::Bulk(Bytes::from_static(text.as_bytes()));
+        for (bytes, expected) in [
+            ("+OK\r\n", RespValue::Status),
+            ("-MOVED 1 a:2\r\n", RespValue::Error("MOVED 1 a:2".into())),
+            (":-7\r\n", RespValue::Integer(-7)),
+            ("$-1\r\n", RespValue::Null),
+            ("$4\r\na\r\nb\r\n", value("a\r\nb")),
+            (
+                "*2\r\n$1\r\na\r\n*1\r\n:1\r\n",
+                RespValue::Array(vec![
+                    value("a"),
+                    RespValue::Array(vec![RespValue::Integer(1)]),
+                ]),
+            ),
+        ] {
+            let mut bytes = Bytes::from_static(bytes.as_bytes());
+            assert_eq!(RespValue::parse(&mut bytes), Some(expected));
+            assert!(bytes.is_empty());
+        }
+        assert_eq!(RespValue::parse(&mut Bytes::new()), None);
+    }
+}

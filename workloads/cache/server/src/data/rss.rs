@@ -1,0 +1,95 @@
+//! Charges untracked memory to the budget by sampling the resident set size: the program, TLS and HTTP buffers, the Raft member
+//! and allocator fragmentation.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+
+use quorate_cache_core::Millis;
+use rustix::param::page_size;
+
+/// A sample takes a few microseconds.
+const SAMPLE_INTERVAL: Millis = 10;
+/// 1/N of the budget is ignored, because allocator holes are only reused if there is room for writes.
+const SLACK_DIVISOR: u64 = 50;
+/// At most 1/N of the budget is charged. If eviction returned no memory to the kernel, all keys would be evicted otherwise.
+const MAX_DIVISOR: u64 = 2;
+
+/// Reads the resident set size from `/proc/self/statm`.
+#[derive(Debug)]
+pub struct RssSampler {
+    file: File,
+    sampled_at: Millis,
+    untracked: u64,
+}
+
+impl RssSampler {
+    /// Opens the sampler for this process.
+    ///
+    /// # Errors
+    /// There is no `/proc`.
+    pub fn open() -> io::Result<Self> {
+        Ok(Self {
+            file: File::open("/proc/self/statm")?,
+            sampled_at: 0,
+            untracked: 0,
+        })
+    }
+
+    /// The untracked memory at the last sample.
+    pub fn untracked(&self) -> u64 {
+        self.untracked
+    }
+
+    /// Whether a sample is due. The clock may have been set back.
+    pub fn is_due(&self, now: Millis) -> bool {
+        now.abs_diff(self.sampled_at) >= SAMPLE_INTERVAL
+    }
+
+    /// Takes a sample. `tracked` is the memory that is already accounted for.
+    pub fn sample(&mut self, tracked: u64, budget: u64, now: Millis) {
+        self.sampled_at = now;
+        if let Some((resident, file_backed)) = self.read() {
+            self.untracked = untracked_bytes(resident, file_backed, tracked, budget);
+        }
+    }
+
+    /// The resident bytes, and the file-backed part of them.
+    fn read(&self) -> Option<(u64, u64)> {
+        let mut line = [0; 128];
+        let length = self.file.read_at(&mut line, 0).ok()?;
+        let words = str::from_utf8(&line[..length]).ok()?.split(' ');
+        let mut bytes = words.map(|pages| Some(pages.parse::<u64>().ok()? * page_size() as u64));
+        Some((bytes.nth(1)??, bytes.next()??))
+    }
+}
+
+/// Tracked memory may not be resident yet. It must not hide the program's file-backed pages, so those are always charged.
+fn untracked_bytes(resident: u64, file_backed: u64, tracked: u64, budget: u64) -> u64 {
+    let rest = resident.saturating_sub(file_backed + tracked + budget / SLACK_DIVISOR);
+    file_backed + rest.min(budget / MAX_DIVISOR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn untracked_memory_is_charged_to_the_program() {
+        for (resident, tracked, expected) in
+            [(10, 90, 10), (102, 90, 10), (120, 90, 28), (200, 0, 60)]
+        {
+            assert_eq!(untracked_bytes(resident, 10, tracked, 100), expected);
+        }
+    }
+
+    #[test]
+    fn touched_memory_appears_in_the_sample() {
+        let mut resident = RssSampler::open().unwrap();
+        let taken = std::hint::black_box(vec![1_u8; 40 << 20]);
+        resident.sample(0, 1 << 28, 1000);
+        assert!((32 << 20..1 << 28).contains(&resident.untracked()));
+        assert!(!resident.is_due(1001) && resident.is_due(1010) && resident.is_due(0));
+        drop(taken);
+    }
+}

@@ -1,0 +1,128 @@
+//! The state that the data thread's connections share: the engine, and the buffers of the connection being served.
+
+use std::net::SocketAddr;
+use std::task::{Context, Poll};
+
+use quorate_cache_core::{DATABASES, Engine, Millis, Prefetcher, Session, Settings};
+use quorate_resp::Reply;
+
+use super::clients::Clients;
+use super::external_memory::{CONNECTIONS_DIVISOR, ExternalMemory, IDLE_CONNECTION_BYTES};
+use super::{Limits, Metrics, Report};
+use crate::cluster::NodeDriver;
+
+/// The size of one socket read.
+pub const READ_BUFFER_BYTES: usize = 64 << 10;
+
+pub struct Server {
+    pub engine: Engine,
+    pub prefetcher: Prefetcher,
+    /// The cluster node, in cluster mode.
+    pub driver: Option<NodeDriver>,
+    pub clients: Clients,
+    pub metrics: Metrics,
+    /// The client listener's address.
+    pub address: SocketAddr,
+    pub started_at: Millis,
+    /// The shared read buffer.
+    pub read_buffer: Vec<u8>,
+    /// The shared reply buffer.
+    pub output: Vec<u8>,
+    pub limits: Limits,
+    pub external: ExternalMemory,
+    has_password: bool,
+}
+
+impl Server {
+    pub fn new(engine: Settings, limits: Limits, address: SocketAddr, metrics: Metrics) -> Self {
+        let has_password = engine.password.is_some();
+        // No single client may buffer more than all connections together.
+        let connection_budget = (engine.memory / CONNECTIONS_DIVISOR) as usize;
+        let limits = Limits {
+            output: limits.output.min(connection_budget),
+            clients: limits
+                .clients
+                .min(connection_budget / IDLE_CONNECTION_BYTES),
+            ..limits
+        };
+        let mut engine = Engine::new(engine);
+        engine.set_size_limits(limits.value, limits.output);
+        engine.set_max_clients(limits.clients);
+        Self {
+            has_password,
+            engine,
+            prefetcher: Prefetcher::default(),
+            driver: None,
+            clients: Clients::default(),
+            metrics,
+            address,
+            started_at: super::now(),
+            read_buffer: vec![0; READ_BUFFER_BYTES],
+            output: Vec::new(),
+            limits,
+            external: ExternalMemory::default(),
+        }
+    }
+
+    /// The request size limits for a session. They are low before authentication.
+    pub fn parser_limits(&self, session: &Session) -> quorate_resp::Limits {
+        if self.needs_auth(session) {
+            return quorate_resp::Limits::UNAUTHENTICATED;
+        }
+        quorate_resp::Limits {
+            bulk: self.limits.value.max(self.limits.key),
+            request: self.limits.request,
+            ..quorate_resp::Limits::default()
+        }
+    }
+
+    /// Whether the session still has to authenticate.
+    pub fn needs_auth(&self, session: &Session) -> bool {
+        self.has_password && !session.is_authenticated
+    }
+
+    /// Whether `maxclients` is exceeded.
+    pub fn is_full(&self) -> bool {
+        self.clients.len() > self.limits.clients
+    }
+
+    /// Waits until writes are no longer paused.
+    pub fn poll_writable(&mut self, cx: &Context<'_>) -> Poll<()> {
+        match &mut self.driver {
+            Some(driver) if driver.pauses_writes() => {
+                driver.wake_later(cx);
+                Poll::Pending
+            }
+            _ => Poll::Ready(()),
+        }
+    }
+
+    pub fn reply(&mut self, session: &Session) -> Reply<'_> {
+        Reply::new(&mut self.output, session.version)
+    }
+
+    /// Runs active expiry. Returns the time of the next tick.
+    pub fn tick(&mut self, now: Millis) -> Millis {
+        self.report_external_bytes(now);
+        let next = self.engine.tick(now);
+        if let Some(driver) = &mut self.driver {
+            driver.on_executed(&mut self.engine, now);
+        }
+        next
+    }
+
+    pub fn report(&self) -> Report {
+        let report = Report {
+            memory: self.engine.memory_usage(),
+            statistics: *self.engine.statistics(),
+            keys: (0..DATABASES)
+                .map(|database| self.engine.len(database) as u64)
+                .sum(),
+            hot_keys: self.engine.count_hot_keys() as u64,
+            clients: self.clients.len() as u64,
+            program: self.external.program(),
+        };
+        self.metrics.publish(&report);
+        report
+    }
+}

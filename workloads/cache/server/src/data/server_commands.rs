@@ -1,0 +1,150 @@
+//! The commands that the server executes instead of the engine: `INFO`, `CLIENT`, `CLUSTER` and others.
+
+use quorate_cache_core::command::Command;
+use quorate_cache_core::{Millis, Session};
+use quorate_resp::{Args, Reply, integer};
+
+use super::client_filter::ClientFilter;
+use super::clients::{Client, WaitState};
+use super::info;
+use super::server::Server;
+use crate::cluster::commands;
+
+/// Executes a command whose arity has been checked.
+pub fn execute(
+    server: &mut Server,
+    command: &Command,
+    client: &Client,
+    session: &mut Session,
+    args: Args<'_>,
+    now: Millis,
+) {
+    match command.name {
+        "info" => {
+            let sections = args.from(1).iter();
+            let sections = sections.map(|name| String::from_utf8_lossy(name).to_lowercase());
+            let text = info::render(server, &sections.collect::<Vec<_>>(), now);
+            server.reply(session).verbatim(&text);
+        }
+        "client" => client_command(server, client, session, args, now),
+        "cluster" if server.driver.is_some() => cluster(server, session, args),
+        "readonly" | "readwrite" | "asking" if server.driver.is_some() => {
+            // Slot ownership changes atomically, so there are no ASK redirects and ASKING does nothing.
+            session.readonly =
+                command.name == "readonly" || session.readonly && command.name == "asking";
+            server.reply(session).ok();
+        }
+        "role" if server.driver.is_some() => {
+            if let Some(driver) = &server.driver {
+                commands::role(driver, &mut Reply::new(&mut server.output, session.version));
+            }
+        }
+        "role" => {
+            let mut reply = server.reply(session);
+            reply.array(3);
+            reply.bulk(b"master");
+            reply.integer(0);
+            reply.array(0);
+        }
+        "shutdown" => server.reply(session).error(
+            "ERR this member is managed by the operator: scale or delete its resource to stop it",
+        ),
+        "replicaof" | "slaveof" => server
+            .reply(session)
+            .error("ERR replication is managed by the operator"),
+        _ => server
+            .reply(session)
+            .error("ERR This instance has cluster support disabled"),
+    }
+}
+
+fn cluster(server: &mut Server, session: &Session, args: Args<'_>) {
+    if let Some(driver) = &server.driver {
+        let mut reply = Reply::new(&mut server.output, session.version);
+        commands::execute(driver, &server.engine, args, &mut reply);
+    }
+}
+
+fn client_command(
+    server: &mut Server,
+    client: &Client,
+    session: &mut Session,
+    args: Args<'_>,
+    now: Millis,
+) {
+    let address = server.address;
+    let subcommand = args.get(1).unwrap_or_default().to_ascii_lowercase();
+    match subcommand.as_slice() {
+        b"list" => match ClientFilter::parse_list(args) {
+            Ok(filter) => {
+                let is_match = |client: &Client| filter.matches(client, address);
+                let lines = server.clients.info_lines(is_match, session, address, now);
+                server.reply(session).verbatim(&lines);
+            }
+            Err(error) => server.reply(session).error(error),
+        },
+        b"info" => {
+            let line = client.info_line(session, address, now) + "\n";
+            server.reply(session).verbatim(&line);
+        }
+        b"kill" => kill(server, session, args),
+        b"unblock" => unblock(server, session, args),
+        // Client tracking is not supported, so there is no redirection.
+        b"getredir" => server.reply(session).integer(-1),
+        other => {
+            let message = format!(
+                "ERR unknown subcommand '{}'. Try CLIENT HELP.",
+                String::from_utf8_lossy(other)
+            );
+            server.reply(session).error(message);
+        }
+    }
+}
+
+/// `CLIENT UNBLOCK ID [TIMEOUT|ERROR]`.
+fn unblock(server: &mut Server, session: &Session, args: Args<'_>) {
+    let how = args.get(3).unwrap_or(b"timeout").to_ascii_lowercase();
+    let how = match how.as_slice() {
+        b"timeout" => Ok(WaitState::TimedOut),
+        b"error" => Ok(WaitState::Unblocked),
+        _ => Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR"),
+    };
+    let id = args.get(2).and_then(integer);
+    let id = id.ok_or("ERR value is not an integer or out of range");
+    let unblocked = match (args.len(), how, id) {
+        (3 | 4, Ok(how), Ok(id)) => {
+            let mut clients = server.clients.iter();
+            let client = clients.find(|client| client.id as i64 == id);
+            Ok(client.is_some_and(|client| client.unblock(how)))
+        }
+        (3 | 4, Err(why), _) | (3 | 4, _, Err(why)) => Err(why),
+        _ => Err("ERR wrong number of arguments for 'client|unblock' command"),
+    };
+    match unblocked {
+        Ok(was_blocked) => server.reply(session).integer(was_blocked.into()),
+        Err(why) => server.reply(session).error(why),
+    }
+}
+
+/// `CLIENT KILL ADDRESS`, or by filters.
+fn kill(server: &mut Server, session: &Session, args: Args<'_>) {
+    let is_legacy_form = args.len() == 3;
+    let filter = match is_legacy_form {
+        true => Ok(ClientFilter::by_addr(
+            String::from_utf8_lossy(args.get(2).unwrap_or_default()).into_owned(),
+        )),
+        false => ClientFilter::parse_kill(args, session.id),
+    };
+    let filter = match filter {
+        Ok(filter) => filter,
+        Err(error) => return server.reply(session).error(error),
+    };
+    let all = server.clients.iter();
+    let matching = all.filter(|client| filter.matches(client, server.address));
+    let killed = matching.map(Client::close).count();
+    match (is_legacy_form, killed) {
+        (true, 0) => server.reply(session).error("ERR No such client"),
+        (true, _) => server.reply(session).ok(),
+        (false, _) => server.reply(session).integer(killed as i64),
+    }
+}

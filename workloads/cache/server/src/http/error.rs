@@ -1,0 +1,140 @@
+//! Maps command errors, failed preconditions and redirects to HTTP responses.
+
+use ::http::header::{LOCATION, WWW_AUTHENTICATE};
+use ::http::{HeaderName, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use quorate_node::http::problem::ApiError;
+
+use super::Api;
+use crate::data::{ReserveError, RespValue};
+
+/// A migration commit or planned failover usually finishes within this time.
+const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// Why a job ended early.
+#[derive(Debug)]
+pub enum JobError {
+    /// A Redis error reply.
+    Command(String),
+    /// The precondition in this header failed.
+    Precondition(HeaderName),
+    /// Anything else.
+    Api(ApiError),
+}
+
+impl From<ReserveError> for JobError {
+    fn from(ReserveError(message): ReserveError) -> Self {
+        Self::Command(message.to_owned())
+    }
+}
+
+/// Turns an error reply into an `Err`.
+pub fn checked(reply: RespValue) -> Result<RespValue, JobError> {
+    match reply {
+        RespValue::Error(message) => Err(JobError::Command(message)),
+        RespValue::TooLarge => Err(JobError::Api(ApiError::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "answer-too-large",
+            "Answer too large",
+            "The value exceeds limits.maxOutputBytes.",
+        ))),
+        reply => Ok(reply),
+    }
+}
+
+/// An error response with an optional extra header.
+#[derive(Debug)]
+pub struct HttpError {
+    pub error: ApiError,
+    pub header: Option<(HeaderName, String)>,
+}
+
+impl From<ApiError> for HttpError {
+    fn from(error: ApiError) -> Self {
+        Self {
+            error,
+            header: None,
+        }
+    }
+}
+
+impl IntoResponse for HttpError {
+    fn into_response(self) -> Response {
+        let header = self.header.map(|header| [header]);
+        (header, self.error).into_response()
+    }
+}
+
+/// 404.
+pub fn no_such_key() -> ApiError {
+    let detail = "The key does not exist, or not any more.";
+    ApiError::new(StatusCode::NOT_FOUND, "no-such-key", "No such key", detail)
+}
+
+/// 504: the write may or may not have been applied.
+pub fn outcome_unknown() -> HttpError {
+    let detail = "The request was not acknowledged in time: a write may or may not have been applied. Read the key to find out.";
+    let status = StatusCode::GATEWAY_TIMEOUT;
+    ApiError::new(status, "outcome-unknown", "Outcome unknown", detail).into()
+}
+
+impl Api {
+    /// Converts a job error to the response for this URI.
+    pub(super) fn to_http_error(&self, stop: JobError, uri: &Uri) -> HttpError {
+        match stop {
+            JobError::Api(error) => error.into(),
+            JobError::Precondition(header) => {
+                let detail = format!(
+                    "{header} does not hold. Nothing was changed. Read the key again before retrying."
+                );
+                let status = StatusCode::PRECONDITION_FAILED;
+                let error = ApiError::new(status, "condition-failed", "Condition failed", detail);
+                error.field(header.as_str()).into()
+            }
+            JobError::Command(message) => self.command_error(&message, uri),
+        }
+    }
+
+    fn command_error(&self, message: &str, uri: &Uri) -> HttpError {
+        let (code, rest) = message.split_once(' ').unwrap_or((message, ""));
+        let problem = |status, kind, title| ApiError::new(status, kind, title, format!("{rest}."));
+        match code {
+            "MOVED" => self.moved(rest, uri),
+            "NOAUTH" | "WRONGPASS" => HttpError {
+                error: problem(StatusCode::UNAUTHORIZED, "no-password", "Password needed"),
+                header: Some((WWW_AUTHENTICATE, "Basic realm=\"quorate\"".to_owned())),
+            },
+            "CLUSTERDOWN" | "LOADING" | "NOREPLICAS" | "TRYAGAIN" => problem(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "not-served",
+                "Not served now",
+            )
+            .retry_after(RETRY_AFTER)
+            .into(),
+            "OOM" => problem(StatusCode::INSUFFICIENT_STORAGE, "no-room", "No room").into(),
+            "WRONGTYPE" => {
+                problem(StatusCode::CONFLICT, "wrong-type", "Another kind of value").into()
+            }
+            _ => problem(StatusCode::BAD_REQUEST, "bad-request", "Bad request").into(),
+        }
+    }
+
+    /// Builds a redirect. `rest` is the slot and the RESP address from a MOVED error.
+    fn moved(&self, rest: &str, uri: &Uri) -> HttpError {
+        let address = rest.split_once(' ').map_or("", |(_, address)| address);
+        let host = address.rsplit_once(':').map_or("", |(host, _)| host);
+        let host = match host.contains(':') {
+            true => format!("[{host}]"),
+            false => host.to_owned(),
+        };
+        let path = uri.path_and_query().map_or("/", |path| path.as_str());
+        let location = format!("{}://{host}:{}{path}", self.scheme, self.port);
+        let detail =
+            format!("Another member serves this key: {location} (`curl --location` follows it).");
+        let status = StatusCode::TEMPORARY_REDIRECT;
+        HttpError {
+            error: ApiError::new(status, "moved", "Moved", detail),
+            header: Some((LOCATION, location)),
+        }
+    }
+}

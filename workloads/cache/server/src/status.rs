@@ -1,0 +1,163 @@
+//! The member's `/status` and `/readyz` responses.
+
+use quorate_cache_core::cluster::Role;
+use quorate_group::GroupVitals;
+use quorate_node::health::StatusSource;
+use quorate_node::member_info::MemberInfo;
+use quorate_wire::cache::CacheMemberStatus;
+use quorate_wire::{LackingShare, MemberStatus, RestartBlocker, SummaryPair};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::cluster::{GROUP, MetadataGroup, NodeStatus, layout_status};
+use crate::data::Report;
+
+/// Supplies the health listener with the member's status.
+pub struct CacheStatusSource {
+    about: MemberInfo,
+    /// Random per process. A new value means that the keys were lost.
+    incarnation: String,
+    reports: watch::Receiver<Report>,
+    cluster: Option<ClusterStatus>,
+    stop: CancellationToken,
+}
+
+/// The status sources of a cluster member.
+struct ClusterStatus {
+    group: GroupVitals,
+    node_status: watch::Receiver<NodeStatus>,
+    /// Whether it is a Raft voter.
+    is_voter: bool,
+}
+
+impl CacheStatusSource {
+    /// Creates the status source, with a new incarnation.
+    pub fn new(
+        about: MemberInfo,
+        reports: watch::Receiver<Report>,
+        metadata: Option<&MetadataGroup>,
+        stop: CancellationToken,
+    ) -> Self {
+        let cluster = metadata.map(|metadata| ClusterStatus {
+            group: GroupVitals {
+                about: about.clone(),
+                group: GROUP,
+                groups: metadata.handle.status(),
+                stop: stop.clone(),
+            },
+            node_status: metadata.node_status.clone(),
+            is_voter: metadata.is_voter,
+        });
+        Self {
+            about,
+            incarnation: format!("{:016x}", fastrand::u64(1..)),
+            reports,
+            cluster,
+            stop,
+        }
+    }
+}
+
+impl StatusSource for CacheStatusSource {
+    fn status(&self) -> MemberStatus {
+        let ready = self.readiness().is_ok();
+        let mut own = self.reports.borrow().status();
+        let mut status = match &self.cluster {
+            Some(cluster) => {
+                own.role = Some(cluster.role());
+                own.layout = Some(layout_status(&cluster.node_status.borrow().map));
+                let mut status = cluster.group.status();
+                status.restart_blockers.extend(cluster.blocker());
+                status.lacking_share = cluster.lacking_share();
+                status
+            }
+            None => self.about.status(self.incarnation.clone(), ready),
+        };
+        status.ready = ready;
+        status.summary = summary(&own);
+        status.own = serde_json::to_value(&own).ok();
+        status
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        if self.stop.is_cancelled() {
+            return Err("the member is stopping".into());
+        }
+        self.cluster
+            .as_ref()
+            .map_or(Ok(()), ClusterStatus::readiness)
+    }
+}
+
+impl ClusterStatus {
+    fn readiness(&self) -> Result<(), String> {
+        if self.is_voter {
+            self.group.readiness()?;
+        }
+        match self.node_status.borrow().is_ready {
+            true => Ok(()),
+            false => Err(format!(
+                "it is not ready to serve its shard: {}",
+                self.role()
+            )),
+        }
+    }
+
+    fn role(&self) -> String {
+        match self.node_status.borrow().role {
+            Role::Idle => "Idle".to_owned(),
+            Role::Primary { shard, .. } => format!("Primary of {shard}"),
+            Role::Replica { shard, .. } => format!("Replica of {shard}"),
+        }
+    }
+
+    /// Why this member gets no representative traffic: clients use primaries, and errors just after a failover say nothing about
+    /// its revision.
+    fn lacking_share(&self) -> Option<LackingShare> {
+        let node_status = self.node_status.borrow();
+        match node_status.role {
+            Role::Replica { shard, .. } => {
+                let primary = node_status.map.shard(shard)?.primary.as_ref();
+                Some(LackingShare {
+                    message: format!("it is not the primary of shard {shard}"),
+                    held_by: primary.map(|id| id.name.to_string()),
+                })
+            }
+            Role::Primary { shard, .. } if !node_status.is_ready || node_status.is_only_copy => {
+                Some(LackingShare {
+                    message: format!("it is still taking over shard {shard}"),
+                    held_by: None,
+                })
+            }
+            Role::Primary { .. } | Role::Idle => None,
+        }
+    }
+
+    /// A restart would lose the shard's keys.
+    fn blocker(&self) -> Option<RestartBlocker> {
+        self.node_status
+            .borrow()
+            .is_only_copy
+            .then(|| RestartBlocker {
+                code: "OnlyCopy".into(),
+                message: "no replica that responds has all of its keys".into(),
+                is_needed: true,
+            })
+    }
+}
+
+fn summary(own: &CacheMemberStatus) -> Vec<SummaryPair> {
+    let percent = |percent: Option<u64>| percent.map_or_else(String::new, |p| format!("{p} %"));
+    let used = (own.used_bytes * 100).checked_div(own.budget_bytes);
+    let role = own
+        .role
+        .iter()
+        .map(|role| SummaryPair::steady("role", role));
+    let figures = [
+        SummaryPair::moving("keys", own.keys),
+        SummaryPair::moving("used", percent(used)),
+        SummaryPair::moving("hits", percent(own.hit_percent())),
+        SummaryPair::moving("clients", own.clients),
+    ];
+    role.chain(figures).collect()
+}

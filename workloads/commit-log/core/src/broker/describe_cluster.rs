@@ -1,0 +1,86 @@
+//! DescribeCluster and DescribeLogDirs.
+
+use std::collections::BTreeMap;
+
+use quorate_kafka::apis::*;
+
+use super::Broker;
+use super::dispatch::Serve;
+use super::replica_manager::TOPICS_DIR;
+use crate::Millis;
+use crate::clients::RequestContext;
+
+impl Serve for DescribeClusterRequest {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        _: &RequestContext,
+        _: Millis,
+    ) -> Option<DescribeClusterResponse> {
+        let brokers = broker.lifecycle.metadata.brokers.iter();
+        let brokers = brokers.filter(|(_, member)| self.include_fenced || !member.is_fenced);
+        let brokers = brokers.map(|(id, member)| ClusterBroker {
+            id: *id,
+            host: member.host.clone(),
+            port: member.port,
+            rack: Some(member.zone.clone()).filter(|zone| !zone.is_empty()),
+            is_fenced: member.is_fenced,
+        });
+        Some(DescribeClusterResponse {
+            endpoint: self.endpoint,
+            cluster: broker.settings.cluster.clone(),
+            // Any broker accepts admin requests and forwards them to the controller.
+            controller: broker.settings.broker,
+            brokers: brokers.collect(),
+            ..DescribeClusterResponse::default()
+        })
+    }
+}
+
+impl Serve for DescribeLogDirsRequest {
+    fn serve(
+        self,
+        broker: &mut Broker,
+        _: &RequestContext,
+        _: Millis,
+    ) -> Option<DescribeLogDirsResponse> {
+        let is_asked = |name: &str, index: i32| {
+            let topics = self.topics.as_ref();
+            topics.is_none_or(|topics| {
+                let mut topics = topics.iter();
+                topics.any(|topic| topic.name == name && topic.partitions.contains(&index))
+            })
+        };
+        let mut topics = BTreeMap::<&str, Vec<LogDirPartition>>::new();
+        for (id, partition) in &broker.partitions {
+            let name = broker
+                .lifecycle
+                .metadata
+                .topic(id.topic)
+                .map(|(name, _)| name);
+            if let Some(name) = name
+                && is_asked(name, id.index)
+                && let Ok(log) = partition.log()
+            {
+                topics.entry(name).or_default().push(LogDirPartition {
+                    index: id.index,
+                    bytes: log.bytes() as i64,
+                    ..LogDirPartition::default()
+                });
+            }
+        }
+        let topics = topics.into_iter().map(|(name, partitions)| LogDirTopic {
+            name: name.to_owned(),
+            partitions,
+        });
+        let dir = LogDir {
+            path: TOPICS_DIR.to_owned(),
+            topics: topics.collect(),
+            ..LogDir::default()
+        };
+        Some(DescribeLogDirsResponse {
+            dirs: vec![dir],
+            ..DescribeLogDirsResponse::default()
+        })
+    }
+}

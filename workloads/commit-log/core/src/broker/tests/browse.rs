@@ -1,0 +1,90 @@
+//! Browsing records and groups.
+
+use super::*;
+
+/// A page of offsets and values, and the next offset.
+fn browse(
+    lab: &mut Harness,
+    from: Option<Offset>,
+    offsets: Offset,
+    bytes: usize,
+) -> (Vec<String>, Offset) {
+    let look = lab.broker.browse("t", 0, from, offsets, bytes).unwrap();
+    let mut found = Vec::new();
+    let looked = look.records(|record| {
+        if found.len() == offsets as usize {
+            return false;
+        }
+        let value = String::from_utf8_lossy(record.value.unwrap());
+        found.push(format!("{}:{}", record.offset, value.trim()));
+        true
+    });
+    (found, looked.next)
+}
+
+#[test]
+fn browsing_crosses_segments_and_shows_only_committed_records() {
+    let (mut lab, client) = Harness::with_topic();
+    for number in 0..40 {
+        let text = format!("{number:500}");
+        lab.request(client, 9, &produce(&text, ProducerStamp::NONE));
+    }
+    let expected = |range: std::ops::Range<Offset>| {
+        let next = range.end;
+        let found = range.map(|offset| format!("{offset}:{offset}"));
+        (found.collect::<Vec<_>>(), next)
+    };
+    assert_eq!(browse(&mut lab, None, 20, 1 << 20), expected(20..40));
+    assert_eq!(browse(&mut lab, Some(5), 3, 1 << 20), expected(5..8));
+    assert_eq!(browse(&mut lab, Some(5), 3, 500), expected(5..6));
+    assert_eq!(browse(&mut lab, Some(99), 3, 600), expected(40..40));
+    lab.send(client, 9, &produce("later", ProducerStamp::NONE));
+    assert_eq!(browse(&mut lab, None, 1, 600), expected(39..40));
+
+    let all = lab.broker.browse("t", 0, Some(0), 40, 1 << 20).unwrap();
+    assert_eq!(all.committed, 0..40);
+    let mut left = 7;
+    let looked = all.records(|_| {
+        left -= 1;
+        left > 0
+    });
+    assert_eq!((looked.next, looked.unreadable), (6, 0));
+    let unknown = lab.broker.browse("u", 0, None, 1, 1).map(drop);
+    assert_eq!(unknown, Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+}
+
+#[test]
+fn a_group_overview_shows_consumer_lag() {
+    let (mut lab, client) = Harness::with_groups();
+    for _ in 0..3 {
+        lab.request(client, 9, &produce("a", ProducerStamp::NONE));
+    }
+    assert_eq!(lab.broker.groups(), [""; 0]);
+    let unknown = lab.broker.group_overview("g").map(drop);
+    assert_eq!(unknown, Err(ErrorCode::GROUP_ID_NOT_FOUND));
+    let partition = CommitPartition {
+        offset: 1,
+        ..CommitPartition::default()
+    };
+    let topic = CommitTopic {
+        name: "t".into(),
+        partitions: vec![partition],
+    };
+    let request = OffsetCommitRequest {
+        group: "g".into(),
+        topics: vec![topic],
+        ..OffsetCommitRequest::default()
+    };
+    lab.request(client, 8, &request);
+    assert_eq!(lab.broker.groups(), ["g"]);
+    let seen = lab.broker.group_overview("g").unwrap();
+    assert_eq!((seen.state.as_str(), seen.members), ("Empty", 0));
+    let read = ConsumerPosition {
+        committed: Some(1),
+        end: Some(3),
+        reader: None,
+    };
+    assert_eq!(seen.partitions, [(("t".to_owned(), 0), read)].into());
+    assert_eq!(lab.broker.coordinator_host("g"), Some("here"));
+    assert!(lab.broker.other_coordinator_hosts().is_empty());
+}

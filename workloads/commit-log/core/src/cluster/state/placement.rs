@@ -1,0 +1,82 @@
+//! Rack-aware replica placement. It prefers live brokers, then distinct zones, then the least loaded. A fenced broker is assigned
+//! only if there are too few others, and catches up when it returns.
+
+use std::collections::BTreeMap;
+
+use super::{ClusterMetadata, PartitionState};
+
+/// A broker's preferred leaderships and replica count.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Load {
+    leaders: usize,
+    replicas: usize,
+}
+
+/// The load per broker.
+pub type Loads = BTreeMap<i32, Load>;
+
+impl ClusterMetadata {
+    /// Places new partitions. Returns `None` if there are too few brokers or one would exceed its replica limit.
+    pub(super) fn place(
+        &self,
+        partitions: usize,
+        replicas: usize,
+        max: usize,
+    ) -> Option<Vec<PartitionState>> {
+        let mut loads = self.loads();
+        let placed = (0..partitions).map(|_| {
+            let replicas = self.choose_replicas(Vec::new(), replicas, max, &mut loads)?;
+            let there = replicas.iter().copied().filter(|one| self.is_live(*one));
+            Some(PartitionState {
+                isr: there.collect(),
+                replicas,
+                ..PartitionState::default()
+            })
+        });
+        placed.collect()
+    }
+
+    /// The load of each broker that is not being removed.
+    pub(super) fn loads(&self) -> Loads {
+        let all = self.brokers.keys().filter(|one| self.size.includes(**one));
+        let mut loads: Loads = all.map(|one| (*one, Load::default())).collect();
+        let topics = self.topics.values();
+        for partition_state in topics.flat_map(|topic| &topic.partitions) {
+            for (place, broker) in partition_state.replicas.iter().enumerate() {
+                if let Some(load) = loads.get_mut(broker) {
+                    load.replicas += 1;
+                    load.leaders += usize::from(place == 0);
+                }
+            }
+        }
+        loads
+    }
+
+    /// Extends `chosen` to the replication factor.
+    pub(super) fn choose_replicas(
+        &self,
+        mut chosen: Vec<i32>,
+        replicas: usize,
+        max: usize,
+        loads: &mut Loads,
+    ) -> Option<Vec<i32>> {
+        let zone = |broker: &i32| self.brokers.get(broker).map(|member| &member.zone);
+        for place in chosen.len()..replicas {
+            let free = loads
+                .iter()
+                .filter(|(broker, load)| !chosen.contains(*broker) && load.replicas < max);
+            let best = free.min_by_key(|(broker, load)| {
+                let neighbours = chosen.iter().filter(|other| zone(other) == zone(broker));
+                let leads = if place == 0 { load.leaders } else { 0 };
+                let is_away = !self.is_live(**broker);
+                (is_away, neighbours.count(), leads, load.replicas, **broker)
+            });
+            let best = *best?.0;
+            let load = loads.entry(best).or_default();
+            load.replicas += 1;
+            load.leaders += usize::from(place == 0);
+            chosen.push(best);
+        }
+        Some(chosen)
+    }
+}

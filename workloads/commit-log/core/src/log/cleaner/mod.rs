@@ -1,0 +1,414 @@
+//! Log compaction (the log cleaner): keeps the latest value of each key, and tombstones for `delete.retention.ms`.
+//!
+//! Closed segments are rewritten off the event loop without their superseded records, and then swapped in. Small adjacent
+//! segments are merged. An empty batch covers the offsets of removed batches, so the log stays contiguous for consumers,
+//! followers and recovery.
+//!
+//! A replica that was offline while a tombstone expired would keep the deleted key. The log therefore records a tombstone
+//! horizon, and a follower behind it truncates fully (see `partition::divergence`).
+
+mod segment_writer;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use quorate_kafka::{Batch, Filtered};
+use quorate_store::{Disk, LogError};
+
+use super::segment::{self, Segment};
+use super::tail::{self, Summary};
+use super::{Log, corrupt, io_error, recover};
+use crate::planted::planted;
+use crate::{Millis, Offset};
+use segment_writer::SegmentWriter;
+
+/// The temporary file of the segment being rewritten.
+const FILE: &str = "clean";
+/// Memory limit of the offset map. Later records wait for the next compaction.
+const MAX_OFFSET_MAP_BYTES: usize = 64 << 20;
+/// Estimated memory per offset map entry, excluding the key.
+const BYTES_PER_KEY: usize = 64;
+/// The minimum dirty bytes that justify rolling the active segment, unless segments are smaller.
+const MIN_DIRTY_BYTES: u64 = 1 << 20;
+/// The largest decompressed batch whose records are inspected.
+pub const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
+
+/// The latest offset of each key.
+type OffsetMap = BTreeMap<Box<[u8]>, Offset>;
+
+/// The compaction policy of a topic.
+#[derive(Clone, Copy, Debug)]
+pub struct Compaction {
+    /// `delete.retention.ms`: how long a tombstone stays readable.
+    pub delete_retention: Millis,
+    /// `min.compaction.lag.ms`: a segment with a younger record is left alone.
+    pub min_lag: Millis,
+    /// `max.compaction.lag.ms`: an older uncompacted record starts a compaction whatever the ratio.
+    pub max_lag: Millis,
+    /// `min.cleanable.dirty.ratio`: the share of uncompacted bytes that starts a compaction.
+    pub min_dirty_ratio: f64,
+}
+
+impl Compaction {
+    /// Kafka's defaults, with this tombstone retention.
+    pub const fn new(delete_retention: Millis) -> Self {
+        Self {
+            delete_retention,
+            min_lag: 0,
+            max_lag: Millis::MAX,
+            min_dirty_ratio: 0.5,
+        }
+    }
+}
+
+/// A segment to clean.
+#[derive(Clone, Copy, Debug)]
+struct SegmentRange {
+    base: Offset,
+    end: Offset,
+    bytes: u64,
+}
+
+/// A compaction in progress. Each step rewrites one group of segments without holding the log.
+pub struct CleanJob {
+    generation: Arc<()>,
+    disk: Disk,
+    dir: PathBuf,
+    /// Groups of segments to merge, oldest first.
+    groups: VecDeque<Vec<SegmentRange>>,
+    /// The first dirty offset, where the offset map starts.
+    first_dirty: Offset,
+    /// The offset map, and the offset where it ends.
+    offset_map: Option<(OffsetMap, Offset)>,
+    now: Millis,
+    /// The delete horizon for tombstones that are seen for the first time.
+    delete_horizon: Millis,
+    written: Option<CleanedSegment>,
+}
+
+/// The cleaned segment that replaces a group.
+struct CleanedSegment {
+    segment: Segment,
+    /// Its summary, which speeds up recovery.
+    summary: Option<Summary>,
+    /// The offset after the last tombstone that was removed.
+    tombstone_horizon: Offset,
+}
+
+impl Log {
+    /// The tombstone horizon: tombstones below this offset may have been removed.
+    pub fn tombstone_horizon(&self) -> Offset {
+        self.tombstone_horizon
+    }
+
+    /// Raises the tombstone horizon durably, after a compaction or to that of the leader being copied.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn raise_tombstone_horizon(&mut self, below: Offset) -> Result<(), LogError> {
+        if below > self.tombstone_horizon {
+            self.tombstone_horizon = below;
+            self.write_bounds(self.start, self.tail.segment.base)?;
+        }
+        Ok(())
+    }
+
+    /// Starts a compaction of the segments below `limit`, if `policy` says that one is due.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn begin_clean(
+        &mut self,
+        limit: Offset,
+        policy: Compaction,
+        now: Millis,
+    ) -> Result<Option<CleanJob>, LogError> {
+        self.ensure_usable()?;
+        let is_young = |segment: &&Segment| {
+            policy.min_lag > 0 && segment.index.max_timestamp > now.saturating_sub(policy.min_lag)
+        };
+        let young = self.segments().find(is_young).map(|segment| segment.base);
+        let (mut clean, mut closed) = (0, 0);
+        for part in self.closed_ranges() {
+            if part.end <= self.cleaned {
+                clean += part.bytes;
+            } else if young.is_none_or(|young| part.end <= young) {
+                closed += part.bytes;
+            }
+        }
+        let active = young.map_or(self.tail.segment.bytes, |_| 0);
+        let is_dirty = |bytes: u64| {
+            bytes > 0 && bytes as f64 >= policy.min_dirty_ratio * (clean + bytes) as f64
+        };
+        let is_large =
+            closed + active >= MIN_DIRTY_BYTES.min(self.segment_bytes) && is_dirty(closed + active);
+        let is_overdue =
+            |segment: &Segment| self.starts_before(segment, now.saturating_sub(policy.max_lag));
+        // The active segment is closed even while it is young, or steady traffic would keep its oldest record in it.
+        if is_large && active > closed || is_overdue(&self.tail.segment)? {
+            self.roll()?;
+        } else if !is_large && !is_dirty(closed) {
+            let mut parts = self.closed.iter().zip(self.closed_ranges());
+            let first_dirty = parts.find(|(_, part)| part.end > self.cleaned);
+            if !first_dirty.map_or(Ok(false), |(segment, _)| is_overdue(segment))? {
+                return Ok(None);
+            }
+        }
+        let limit = young.map_or(limit, |young| young.min(limit));
+        let mut groups: VecDeque<Vec<SegmentRange>> = VecDeque::new();
+        for part in self.closed_ranges().take_while(|part| part.end <= limit) {
+            let fits = |group: &&mut Vec<SegmentRange>| {
+                let bytes: u64 = group.iter().map(|part| part.bytes).sum();
+                bytes + part.bytes <= self.segment_bytes
+            };
+            match groups.back_mut().filter(fits) {
+                Some(group) => group.push(part),
+                None => groups.push_back(vec![part]),
+            }
+        }
+        let last = groups.back().and_then(|group| group.last());
+        if last.is_none_or(|last| last.end <= self.cleaned) {
+            return Ok(None);
+        }
+        Ok(Some(CleanJob {
+            generation: Arc::clone(&self.generation),
+            disk: Disk::clone(&self.disk),
+            dir: self.dir.clone(),
+            groups,
+            first_dirty: self.cleaned,
+            offset_map: None,
+            now,
+            delete_horizon: now.saturating_add(policy.delete_retention),
+            written: None,
+        }))
+    }
+
+    /// Swaps in the result of a compaction step. Returns the job if more steps remain.
+    ///
+    /// # Errors
+    /// An I/O error, or corrupt data.
+    pub fn end_clean(
+        &mut self,
+        mut clean: CleanJob,
+        result: Result<(), LogError>,
+    ) -> Result<Option<CleanJob>, LogError> {
+        if !Arc::ptr_eq(&clean.generation, &self.generation) {
+            return Ok(None);
+        }
+        self.ensure_usable()?;
+        let written = clean.written.take();
+        if let Some(group) = clean.groups.pop_front() {
+            let place = self.closed.iter().position(|one| one.base == group[0].base);
+            // Retention may have deleted the segment in the meantime.
+            if let Some(place) = place {
+                result?;
+                if let Some(written) = written {
+                    self.replace_segments(place, &group, written)?;
+                }
+            }
+        }
+        if clean.groups.is_empty() {
+            self.cleaned = clean.offset_map.map_or(self.cleaned, |(_, until)| until);
+            // If this write fails, the range is only compacted again.
+            let _ = self.write_bounds(self.start, self.tail.segment.base);
+            return Ok(None);
+        }
+        Ok(Some(clean))
+    }
+
+    fn closed_ranges(&self) -> impl Iterator<Item = SegmentRange> {
+        let ends = self.segments().skip(1).map(|next| next.base);
+        let parts = self.closed.iter().zip(ends);
+        parts.map(|(segment, end)| SegmentRange {
+            base: segment.base,
+            end,
+            bytes: segment.bytes,
+        })
+    }
+
+    /// Installs the cleaned segment durably, then deletes the merged ones. Recovery recognizes leftovers by their offsets.
+    fn replace_segments(
+        &mut self,
+        place: usize,
+        group: &[SegmentRange],
+        written: CleanedSegment,
+    ) -> Result<(), LogError> {
+        self.raise_tombstone_horizon(written.tombstone_horizon)?;
+        let base = group[0].base;
+        // The old segment's summary must not be applied to the new file.
+        let tombstone_horizon = tail::remove_summary(&*self.disk, &self.dir, base);
+        let path = segment::path(&self.dir, base);
+        let renamed =
+            tombstone_horizon.and_then(|()| self.disk.rename(&self.dir.join(FILE), &path));
+        let renamed = renamed.and_then(|()| self.disk.sync_dir(&self.dir));
+        self.poison_on_error(renamed)?;
+        if let Some(summary) = written.summary {
+            // A missing summary only slows down recovery.
+            let _ = summary.write(&*self.disk, &self.dir, base);
+        }
+        let mut others = group[1..].iter();
+        let removed = others.try_for_each(|part| recover::remove(&self.disk, &self.dir, part.base));
+        self.poison_on_error(removed)?;
+        self.closed.drain(place..place + group.len());
+        self.closed.insert(place, written.segment);
+        Ok(())
+    }
+}
+
+impl CleanJob {
+    /// Rewrites the next group of segments.
+    ///
+    /// # Errors
+    /// An I/O error, or corrupt data.
+    pub fn run(&mut self) -> Result<(), LogError> {
+        let (latest, until) = match self.offset_map.take() {
+            Some(known) => known,
+            None => self.build_offset_map()?,
+        };
+        // Segments beyond the offset map cannot be cleaned yet.
+        self.groups.retain(|group| group[0].base < until);
+        let written = self
+            .groups
+            .front()
+            .map(|group| self.rewrite(group, &latest, until));
+        self.offset_map = Some((latest, until));
+        self.written = written.transpose()?.flatten();
+        Ok(())
+    }
+
+    /// Builds the offset map. Returns it with the offset where it ends.
+    fn build_offset_map(&self) -> Result<(OffsetMap, Offset), LogError> {
+        let (mut latest, mut until, mut bytes) = (OffsetMap::new(), self.first_dirty, 0);
+        for part in self.groups.iter().flatten() {
+            if part.end <= self.first_dirty {
+                continue;
+            }
+            let stopped = self.scan(part, &mut |batch| {
+                if batch.header.last_offset() < self.first_dirty {
+                    return ControlFlow::Continue(());
+                }
+                batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+                    let Some(key) = record.key else {
+                        return;
+                    };
+                    if latest.insert(key.into(), record.offset).is_none() {
+                        bytes += key.len() + BYTES_PER_KEY;
+                    }
+                });
+                until = batch.header.last_offset() + 1;
+                match bytes < MAX_OFFSET_MAP_BYTES {
+                    true => ControlFlow::Continue(()),
+                    false => ControlFlow::Break(Ok(())),
+                }
+            })?;
+            if stopped {
+                break;
+            }
+        }
+        Ok((latest, until))
+    }
+
+    /// Rewrites a group without its superseded records. Returns `None` for a single segment that would not change.
+    fn rewrite(
+        &self,
+        group: &[SegmentRange],
+        latest: &OffsetMap,
+        until: Offset,
+    ) -> Result<Option<CleanedSegment>, LogError> {
+        let path = self.dir.join(FILE);
+        let io = |source| io_error(&path, source);
+        self.disk.remove(&path).map_err(io)?;
+        let mut writer = SegmentWriter::new(self.disk.create(&path).map_err(io)?);
+        let last = group[group.len() - 1];
+        let summary = Summary::read(&*self.disk, &self.dir, last.base, last.bytes);
+        let remembered = summary.as_ref().map(Summary::producer_batch_offsets);
+        let (mut tombstone_horizon, mut is_changed) = (0, group.len() > 1);
+        for part in group {
+            self.scan(part, &mut |batch| {
+                let header = &batch.header;
+                if header.last_offset() >= until {
+                    return proceed(writer.put(header, batch.bytes));
+                }
+                let is_past_horizon = header.delete_horizon().is_some_and(|due| due <= self.now);
+                let pruned =
+                    batch.filter_records(MAX_DECOMPRESSED_BYTES, self.delete_horizon, |record| {
+                        let Some(key) = record.key else {
+                            return true;
+                        };
+                        let newest = latest.get(key).copied().unwrap_or(0);
+                        let is_latest = match planted!(CompactionDropsLatest) {
+                            true => newest < record.offset || newest == 0,
+                            false => newest <= record.offset,
+                        };
+                        let is_expired_tombstone = record.value.is_none() && is_past_horizon;
+                        if is_latest && is_expired_tombstone {
+                            tombstone_horizon = record.offset + 1;
+                        }
+                        is_latest && !is_expired_tombstone
+                    });
+                is_changed |= matches!(pruned, Filtered::Rewritten(_));
+                proceed(match pruned {
+                    Filtered::Unchanged => writer.put(header, batch.bytes),
+                    Filtered::Rewritten(bytes) => writer.put(header, &bytes),
+                    Filtered::Empty => writer.skip(header, remembered.as_ref()),
+                })
+            })?;
+        }
+        let (bytes, index) = writer.finish().map_err(io)?;
+        let before: u64 = group.iter().map(|part| part.bytes).sum();
+        if !is_changed && bytes == before {
+            return Ok(None);
+        }
+        let segment = Segment {
+            base: group[0].base,
+            bytes,
+            index,
+        };
+        Ok(Some(CleanedSegment {
+            summary: summary.map(|summary| summary.for_segment(&segment)),
+            segment,
+            tombstone_horizon,
+        }))
+    }
+
+    /// Visits the batches of a segment. Returns whether `visit` stopped early.
+    fn scan(
+        &self,
+        part: &SegmentRange,
+        visit: &mut dyn FnMut(&Batch<'_>) -> ControlFlow<io::Result<()>>,
+    ) -> Result<bool, LogError> {
+        let path = segment::path(&self.dir, part.base);
+        let io = |source| io_error(&path, source);
+        let file = self.disk.open(&path).map_err(io)?;
+        let mut stopped = None;
+        let scanned = segment::scan(&*file, 0..part.bytes, &mut |_, batch| match visit(batch) {
+            ControlFlow::Continue(()) => ControlFlow::Continue(()),
+            ControlFlow::Break(why) => {
+                stopped = Some(why);
+                ControlFlow::Break(String::new())
+            }
+        });
+        match (scanned.map_err(io)?, stopped) {
+            (_, Some(why)) => why.map(|()| true).map_err(io),
+            ((at, Some(why)), None) => Err(corrupt(&path, at, why)),
+            ((_, None), None) => Ok(false),
+        }
+    }
+}
+
+fn proceed(written: io::Result<()>) -> ControlFlow<io::Result<()>> {
+    match written {
+        Ok(()) => ControlFlow::Continue(()),
+        refused => ControlFlow::Break(refused),
+    }
+}
+
+/// Removes the temporary file of an interrupted compaction.
+pub fn remove_unfinished(disk: &Disk, dir: &Path) -> io::Result<()> {
+    disk.remove(&dir.join(FILE))
+}

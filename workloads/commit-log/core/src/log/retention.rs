@@ -1,0 +1,98 @@
+//! Retention: deletes segments by age and size, and advances the log start offset.
+
+use quorate_store::LogError;
+
+use super::segment::Segment;
+use super::{Log, io_error, recover};
+use crate::{Millis, Offset};
+
+/// A log's retention limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// `retention.ms`; `None` is unlimited.
+    pub age: Option<Millis>,
+    /// `retention.bytes`: at least this much is kept. `None` is unlimited.
+    pub bytes: Option<u64>,
+}
+
+impl Log {
+    /// Closes the active segment if its first batch is older than `time`. Returns whether it did.
+    ///
+    /// # Errors
+    /// The disk failed.
+    pub fn roll_if_older(&mut self, time: Millis) -> Result<bool, LogError> {
+        self.ensure_usable()?;
+        let is_old = self.starts_before(&self.tail.segment, time)?;
+        if is_old {
+            self.roll()?;
+        }
+        Ok(is_old)
+    }
+
+    /// Whether the first batch of a segment is older than `time`.
+    pub(super) fn starts_before(&self, segment: &Segment, time: Millis) -> Result<bool, LogError> {
+        Ok(time > 0 && segment.bytes > 0 && self.first_header(segment)?.max_timestamp < time)
+    }
+
+    /// Deletes the segments that breach retention and lie entirely below `limit`.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn delete_old_segments(
+        &mut self,
+        keep: Retention,
+        limit: Offset,
+        now: Millis,
+    ) -> Result<(), LogError> {
+        self.ensure_usable()?;
+        self.tail.producers.expire(now);
+        let is_old = |segment: &Segment| {
+            let newest = segment.index.max_timestamp;
+            keep.age.is_some_and(|age| newest < now.saturating_sub(age))
+        };
+        // Roll a slow or idle segment, or its first records would never expire.
+        if let Some(age) = keep.age
+            && self.tail.segment.bytes > 0
+            && self.first_header(&self.tail.segment)?.max_timestamp < now.saturating_sub(age)
+        {
+            self.roll()?;
+        }
+        let (mut bytes, mut start) = (self.bytes(), self.start);
+        for (segment, next) in self.closed.iter().zip(self.segments().skip(1)) {
+            let is_too_much = keep
+                .bytes
+                .is_some_and(|least| bytes - segment.bytes >= least);
+            if next.base > limit || !(is_too_much || is_old(segment)) {
+                break;
+            }
+            bytes -= segment.bytes;
+            start = next.base;
+        }
+        self.advance_start_offset(start)
+    }
+
+    /// Advances the log start offset and deletes the segments before it.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn advance_start_offset(&mut self, start: Offset) -> Result<(), LogError> {
+        if start <= self.start {
+            return Ok(());
+        }
+        // Persist the start offset first. After a crash, recovery deletes the remaining files.
+        self.write_bounds(start, self.tail.segment.base)?;
+        self.start = start;
+        self.tail.epochs.truncate_from_start(start);
+        while self
+            .segments()
+            .nth(1)
+            .is_some_and(|next| next.base <= start)
+        {
+            if let Some(old) = self.closed.pop_front() {
+                let removed = recover::remove(&self.disk, &self.dir, old.base);
+                removed.map_err(|source| io_error(&self.dir, source))?;
+            }
+        }
+        Ok(())
+    }
+}

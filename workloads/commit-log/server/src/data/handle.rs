@@ -1,0 +1,50 @@
+//! Access to the broker from other threads: jobs run on the data thread, between client requests.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use quorate_commit_log_core::Broker;
+use tokio::sync::{mpsc, oneshot};
+
+use super::shard::Shard;
+
+/// Capacity of the job queue. Callers wait when it is full.
+const QUEUE_CAPACITY: usize = 64;
+
+type Job = Box<dyn FnOnce(&mut Broker) + Send>;
+
+/// Submits jobs to the data thread.
+#[derive(Clone)]
+pub struct BrokerHandle(mpsc::Sender<Job>);
+
+/// The receiving end of the job queue.
+pub struct JobQueue(mpsc::Receiver<Job>);
+
+/// Creates the job queue.
+pub fn channel() -> (BrokerHandle, JobQueue) {
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    (BrokerHandle(sender), JobQueue(receiver))
+}
+
+impl BrokerHandle {
+    /// Runs a job and returns its result; `None` if the data thread has stopped.
+    pub async fn run<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&mut Broker) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (sender, receiver) = oneshot::channel();
+        // The caller may have gone away.
+        let job: Job = Box::new(move |broker| drop(sender.send(job(broker))));
+        self.0.send(job).await.ok()?;
+        receiver.await.ok()
+    }
+}
+
+impl JobQueue {
+    /// Runs jobs until every handle is dropped.
+    pub async fn run(mut self, shard: Rc<RefCell<Shard>>) {
+        while let Some(job) = self.0.recv().await {
+            job(&mut shard.borrow_mut().broker);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Routes the broker's messages to the controller and to other brokers.
+
+use std::io;
+
+use bytes::Bytes;
+use quorate_commit_log_core::cluster::Envelope;
+use quorate_commit_log_core::{Broker, Millis, StandaloneController};
+use quorate_node::bus::Bus;
+use tokio::sync::mpsc;
+
+/// The broker's message transport.
+pub enum Transport {
+    /// A single broker with an in-process controller.
+    Standalone(Box<StandaloneController>),
+    /// A cluster member.
+    Cluster(ClusterTransport),
+}
+
+/// The connections of a cluster member.
+pub struct ClusterTransport {
+    /// This broker's id.
+    pub broker_id: i32,
+    /// The broker name without its ordinal.
+    pub prefix: String,
+    /// The connections.
+    pub bus: Bus,
+    /// The local controller's inbox.
+    pub controller: mpsc::Sender<Envelope>,
+}
+
+impl Transport {
+    /// Delivers the broker's outgoing messages.
+    pub fn exchange_messages(&mut self, broker: &mut Broker, now: Millis) {
+        match self {
+            Self::Standalone(controller) => controller.exchange_messages(broker, now),
+            Self::Cluster(cluster) => cluster.exchange_messages(broker, now),
+        }
+    }
+
+    /// Handles a message from another broker.
+    pub fn receive(&mut self, message: Bytes, broker: &mut Broker, now: Millis) -> io::Result<()> {
+        let envelope = Envelope::decode(message).map_err(io::Error::other)?;
+        if let Self::Cluster(cluster) = self {
+            cluster.deliver(envelope, broker, now);
+        }
+        Ok(())
+    }
+}
+
+impl ClusterTransport {
+    fn exchange_messages(&mut self, broker: &mut Broker, now: Millis) {
+        loop {
+            let messages = broker.take_messages();
+            if messages.is_empty() {
+                return;
+            }
+            for (to, envelope) in messages {
+                if to == self.broker_id {
+                    self.deliver(envelope, broker, now);
+                } else {
+                    let name = format!("{}{to}", self.prefix);
+                    self.bus.send(&name.into(), envelope.encode());
+                }
+            }
+        }
+    }
+
+    fn deliver(&mut self, envelope: Envelope, broker: &mut Broker, now: Millis) {
+        match envelope.message.is_for_controller() {
+            // If the controller's queue is full, drop the message: brokers retry.
+            true => drop(self.controller.try_send(envelope)),
+            false => broker.handle_message(envelope, now),
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! The free disk space metric, from which alerts predict a full volume.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus::{IntGauge, Registry};
+use quorate_store::Disk;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Starts a task that polls the free space.
+pub fn watch(disk: Disk, registry: &Registry) -> Result<(), prometheus::Error> {
+    let help = "Free bytes in the data directory";
+    let free = IntGauge::new("quorate_commit_log_free_bytes", help)?;
+    registry.register(Box::new(free.clone()))?;
+    tokio::spawn(async move {
+        loop {
+            let polled = Arc::clone(&disk);
+            // A hung disk blocks only this call.
+            let response = tokio::task::spawn_blocking(move || polled.available()).await;
+            if let Ok(Ok(bytes)) = response {
+                free.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    });
+    Ok(())
+}

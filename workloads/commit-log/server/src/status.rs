@@ -1,0 +1,134 @@
+//! The broker's `/status` and `/readyz` responses.
+
+use quorate_group::GroupVitals;
+use quorate_node::health::StatusSource;
+use quorate_node::member_info::MemberInfo;
+use quorate_wire::commit_log::{CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD};
+use quorate_wire::{
+    LackingShare, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,
+};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::data::Report;
+
+/// The sources of the broker's status.
+pub struct MemberVitals {
+    /// The broker's identity and version.
+    pub about: MemberInfo,
+    /// The id of its disk.
+    pub incarnation: String,
+    /// The metadata group, in a cluster.
+    pub group: Option<GroupVitals>,
+    /// The data thread's latest report.
+    pub reports: watch::Receiver<Report>,
+    /// Cancelled when the member is to stop.
+    pub stop: CancellationToken,
+}
+
+impl StatusSource for MemberVitals {
+    fn status(&self) -> MemberStatus {
+        let report = self.reports.borrow().clone();
+        let own = CommitLogMemberStatus {
+            topics: report.topics as u64,
+            partitions: report.partitions as u64,
+            offline_partitions: report.offline.len() as u64,
+            lagging_partitions: report.under_replicated as u64,
+            clients: report.clients as u64,
+            size: self.group.as_ref().map(|_| report.size),
+        };
+        let ready = self.readiness().is_ok();
+        let mut status = match &self.group {
+            Some(group) => group.status(),
+            None => self.about.status(self.incarnation.clone(), ready),
+        };
+        status.ready = ready;
+        status.problems.extend(offline(&report.offline));
+        status.problems.extend(unassigned(&report));
+        status.restart_blockers.extend(blocker(report.at_min_isr));
+        status.lacking_share = lacking_share(report.non_preferred_leader);
+        status.summary = vec![
+            SummaryPair::moving("topics", own.topics),
+            SummaryPair::moving("partitions", own.partitions),
+            SummaryPair::moving("clients", own.clients),
+        ];
+        status.own = serde_json::to_value(&own).ok();
+        status
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        if self.stop.is_cancelled() {
+            return Err("the member is stopping".into());
+        }
+        if let Some(group) = &self.group {
+            let groups = group.groups.borrow();
+            if matches!(groups.state, MemberState::Damaged | MemberState::Removed) {
+                let why = groups.reason.clone();
+                return Err(
+                    why.unwrap_or_else(|| "the member was removed from the metadata group".into())
+                );
+            }
+        }
+        let report = self.reports.borrow();
+        if !report.is_registered {
+            return Err("this broker is not registered yet".into());
+        }
+        if report.has_cluster_id_mismatch {
+            return Err(
+                "the cluster metadata was lost: the topics on this disk are kept, but the cluster does not know them".into(),
+            );
+        }
+        // A Ready broker must be in sync, because the PodDisruptionBudget relies on readiness.
+        match report.under_replicated {
+            0 => Ok(()),
+            lag => Err(format!(
+                "{lag} partitions are under-replicated on this broker"
+            )),
+        }
+    }
+}
+
+/// Blocks a restart that would take partitions below `min.insync.replicas`.
+fn blocker(needed_by: usize) -> Option<RestartBlocker> {
+    (needed_by > 0).then(|| RestartBlocker {
+        code: "FewInSync".into(),
+        message: format!(
+            "{needed_by} partitions would fall below min.insync.replicas without this broker"
+        ),
+        is_needed: true,
+    })
+}
+
+/// Reports leadership that has not returned yet. Preferred leader election restores it automatically.
+fn lacking_share(displaced_in: usize) -> Option<LackingShare> {
+    (displaced_in > 0).then(|| LackingShare {
+        message: format!("{displaced_in} partitions that prefer this broker are led by others"),
+        held_by: None,
+    })
+}
+
+/// Reports the first unassigned partition and the number of others.
+fn unassigned(report: &Report) -> Option<MemberProblem> {
+    let first = report.first_unassigned.as_ref()?;
+    let more = match report.unassigned {
+        ..=1 => String::new(),
+        all => format!(", and {} more", all - 1),
+    };
+    Some(MemberProblem {
+        code: PARTITIONS_UNREAD.into(),
+        message: format!("{first}{more}: run `quorate log groups` to inspect the groups"),
+    })
+}
+
+/// Reports the first offline partition and the number of others: a failed disk can have a thousand.
+fn offline(faults: &[String]) -> Option<MemberProblem> {
+    let first = faults.first()?;
+    let message = match faults.len() {
+        1 => first.clone(),
+        all => format!("{first}; and {} more partitions", all - 1),
+    };
+    Some(MemberProblem {
+        code: DATA_OFFLINE.into(),
+        message,
+    })
+}

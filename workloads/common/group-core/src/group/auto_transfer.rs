@@ -1,0 +1,115 @@
+//! Automatic leadership transfer. A degraded leader transfers to a healthier voter, and a degraded follower defers its
+//! campaign. Transfers only go to a strictly healthier member and are rate-limited, so leadership cannot bounce between
+//! two degraded members.
+
+use std::cmp::Reverse;
+
+use quorate_raft::{Input as CoreInput, MemberId, Role, Ticket, TransferOutcome};
+
+use super::Group;
+use crate::health::Degradation;
+use crate::io::Effect;
+use crate::planted::planted;
+use crate::round::Round;
+
+/// A group's automatic transfer state.
+#[derive(Debug, Default)]
+pub(super) struct AutoTransfer {
+    /// The earliest time for the next transfer.
+    not_before: quorate_raft::Now,
+    /// The latest transfer started.
+    ticket: Option<Ticket>,
+    /// The value last passed to the Raft core.
+    defers_campaign: bool,
+}
+
+impl Group {
+    /// Whether the group has advanced beyond this member's disk: a quorum has, or one follower holds more than this leader.
+    /// In the second case, if the third member needs a snapshot from the stalled leader, nothing commits until that
+    /// follower leads.
+    pub(crate) fn is_left_behind(&self) -> bool {
+        let raft = &self.raft;
+        let durable = raft.durable();
+        let others = || {
+            raft.progress()
+                .into_iter()
+                .any(|other| other.matched > durable)
+        };
+        !self.self_removed && (raft.commit() > durable.min(raft.applied()) || others())
+    }
+
+    /// Runs before the Raft tick. Records how late the heartbeat is, and tells the core whether to defer campaigning.
+    pub(super) fn observe_health(&mut self, round: &mut Round<'_>) {
+        if self.raft.role() == Role::Leader
+            && let Some(late) = round.now.checked_sub(self.raft.deadline())
+        {
+            round.shared.health.record_heartbeat_delay(late);
+        }
+        let is_degraded = round.shared.health.degradation().is_some();
+        if std::mem::replace(&mut self.auto_transfer.defers_campaign, is_degraded) != is_degraded {
+            self.step_raft(CoreInput::DeferCampaign(is_degraded), round);
+        }
+    }
+
+    /// Transfers leadership if this member is degraded and a healthier voter exists.
+    pub(super) fn transfer_if_degraded(&mut self, round: &mut Round<'_>) {
+        let Some(degradation) = round.shared.health.degradation() else {
+            return;
+        };
+        let too_soon =
+            round.now < self.auto_transfer.not_before || self.raft.lead_transferee().is_some();
+        // If every disk is stalled, no other quorum could make progress either.
+        let pointless = degradation == Degradation::Stalled && !self.is_left_behind();
+        if !self.raft.is_ready() || too_soon || pointless || planted!(DegradedLeaderStays) {
+            return;
+        }
+        let Some((peer_degradation, to)) = self.best_transferee(round) else {
+            return;
+        };
+        if peer_degradation >= Some(degradation) {
+            return;
+        }
+        let (group, ticket) = (round.group, round.shared.next_request_id());
+        self.auto_transfer.ticket = Some(ticket);
+        self.auto_transfer.not_before = round.now + round.shared.config.min_transfer_interval;
+        round.out.push(Effect::TransferStarted {
+            group,
+            to,
+            degradation,
+        });
+        let to = Some(to);
+        self.step_raft(CoreInput::Transfer { ticket, to }, round);
+    }
+
+    /// The healthiest active voter that holds all committed entries, with its degradation.
+    pub(super) fn best_transferee(
+        &self,
+        round: &Round<'_>,
+    ) -> Option<(Option<Degradation>, MemberId)> {
+        let (raft, shared) = (&self.raft, &*round.shared);
+        let voters = &raft.configuration().voters;
+        let known = raft.progress().into_iter().filter(|known| {
+            let holds_all = known.caught_up && known.matched >= raft.commit();
+            known.active && holds_all && voters.contains(&known.id)
+        });
+        let best = known.filter_map(|known| {
+            let peer_degradation = shared.health.peer_degradation(known.id, &shared.config)?;
+            Some((peer_degradation, Reverse((known.matched, known.id))))
+        });
+        let (peer_degradation, Reverse((_, id))) = best.min()?;
+        Some((peer_degradation, id))
+    }
+
+    /// Handles the end of a transfer. If `TimeoutNow` was never sent, the retry comes after a tenth of the interval.
+    pub(super) fn on_transfer_finished(
+        &mut self,
+        ticket: Ticket,
+        outcome: TransferOutcome,
+        round: &Round<'_>,
+    ) {
+        if self.auto_transfer.ticket == Some(ticket) && outcome == TransferOutcome::Failed {
+            self.auto_transfer.not_before =
+                round.now + round.shared.config.min_transfer_interval / 10;
+        }
+    }
+}

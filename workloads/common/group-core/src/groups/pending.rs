@@ -1,0 +1,76 @@
+//! Pending member-level operations (bootstrap and quarantine) and the requests that wait for them.
+
+use std::collections::BTreeMap;
+
+use quorate_raft::{Ticket, WriteId};
+
+use crate::io::Effect;
+use crate::request::{Refused, Reply};
+use crate::types::GroupId;
+
+/// Groups whose first entry is not yet durable.
+#[derive(Debug, Default)]
+pub(super) struct Bootstraps(pub(super) BTreeMap<GroupId, Pending>);
+
+#[derive(Debug)]
+pub(super) struct Pending {
+    pub(super) write: WriteId,
+    pub(super) tickets: Vec<Ticket>,
+}
+
+impl Bootstraps {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn contains(&self, group: GroupId) -> bool {
+        self.0.contains_key(&group)
+    }
+
+    pub(super) fn retire(&mut self, why: &str, out: &mut Vec<Effect>) {
+        for ticket in std::mem::take(&mut self.0)
+            .into_values()
+            .flat_map(|pending| pending.tickets)
+        {
+            out.push(Effect::Reply {
+                ticket,
+                reply: Reply::Refused(Refused::OutOfService(why.into())),
+            });
+        }
+    }
+}
+
+/// Progress of giving up this identity.
+#[derive(Debug, Default)]
+pub(super) struct QuarantineState {
+    /// The removal marker was written, or is being written.
+    pub(super) marked: bool,
+    /// Pending quarantine requests.
+    pub(super) tickets: Vec<Ticket>,
+    /// Why the marker could not be written.
+    pub(super) failed: Option<String>,
+}
+
+impl QuarantineState {
+    pub(super) fn is_marked(&self) -> bool {
+        self.marked
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pending_bootstraps_are_refused_when_out_of_service() {
+        let (write, tickets) = (1, vec![7, 8]);
+        let mut bootstraps = Bootstraps([(1, Pending { write, tickets })].into());
+        let mut out = Vec::new();
+        bootstraps.retire("words", &mut out);
+        let replied = out.iter().map(|effect| match effect {
+            Effect::Reply { ticket, .. } => *ticket,
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(replied.collect::<Vec<_>>(), [7, 8]);
+    }
+}

@@ -1,0 +1,144 @@
+//! Client and admin requests to a Raft group, and their replies.
+
+use bytes::Bytes;
+use quorate_raft::{Change, Index, MemberId};
+
+use crate::types::{GroupId, Outcome};
+
+/// A client or admin request. Every request gets exactly one [`Reply`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Proposes a command once, forwarding it to the leader if needed. The reply is `Outcome`, `Refused` or `Unknown`.
+    Write(Write),
+    /// A write that requires a feature level. Refused until the group has reached that level.
+    VersionedWrite {
+        /// The required feature level.
+        level: u32,
+        /// The command.
+        write: Write,
+    },
+    /// Raises the group's feature level. The caller must know that all members support it. The reply is `Outcome`,
+    /// `Refused` or `Unknown`.
+    RaiseLevel {
+        /// The new feature level.
+        level: u32,
+    },
+    /// Opens a client session. The reply is `Outcome(Outcome::Opened)`, `Refused` or `Unknown`.
+    OpenSession {
+        /// How long the session lives after its last write.
+        lifetime_ms: u64,
+    },
+    /// Closes a client session.
+    CloseSession {
+        /// The session id.
+        session: u64,
+    },
+    /// Linearizable read (ReadIndex). After `Reply::Ready`, the caller may read this member's state.
+    Read,
+    /// Requests a bound on the staleness of this member's state.
+    StaleRead,
+    /// Creates a single-member group. Idempotent.
+    Bootstrap {
+        /// The identity that must be on the disk.
+        incarnation: MemberId,
+    },
+    /// Changes the membership. The reply comes when the change is applied on this member.
+    Change {
+        /// The configuration index that the change is based on.
+        expected: Index,
+        /// The change.
+        change: Change,
+    },
+    /// Transfers leadership. The reply comes when another member leads or the transfer times out.
+    Transfer {
+        /// The transferee; `None` picks the best voter.
+        to: Option<MemberId>,
+    },
+    /// Flushes the state, compacts the log and writes a snapshot file.
+    Snapshot,
+    /// Gives up a damaged member's data: the next start quarantines it and generates a new identity. Idempotent.
+    Quarantine {
+        /// The identity that must be on the disk.
+        incarnation: MemberId,
+    },
+}
+
+/// A command, with an optional client session that deduplicates retries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Write {
+    /// Session id and sequence number.
+    pub session: Option<(u64, u64)>,
+    /// The command, opaque to everything but the state machine.
+    pub command: Bytes,
+}
+
+/// The reply to a [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// The command was applied.
+    Outcome {
+        /// The command's log index.
+        index: Index,
+        /// The command's result.
+        outcome: Outcome,
+    },
+    /// A linearizable read may be served from the state now.
+    Ready,
+    /// A stale read may be served. `sent` is the time, on the groups' clock, at which this member sent its latest
+    /// ReadIndex request that was confirmed and whose index is applied locally.
+    Stale {
+        /// `None`: no bound can be given.
+        sent: Option<std::time::Duration>,
+    },
+    /// Done (bootstrap, change, snapshot).
+    Done,
+    /// Leadership was transferred (true), or the transfer timed out before `TimeoutNow` was sent (false).
+    Transferred(bool),
+    /// The request had no effect and will have none.
+    Refused(Refused),
+    /// The outcome is unknown: the request may have taken effect, or may do so later.
+    Unknown,
+}
+
+/// Why a request was refused. A refused request has no effect.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refused {
+    /// No leader is known, or the member that received the request is not the leader.
+    #[error("no leader is available")]
+    NoLeader {
+        /// The probable leader.
+        hint: Option<MemberId>,
+    },
+    /// A queue is full.
+    #[error("too many pending requests: {0}")]
+    Busy(String),
+    /// A member that would have to store the write is below its free-space reserve.
+    #[error("free space is below the reserve")]
+    ReadOnly,
+    /// The request needs a feature level that the group has not reached.
+    #[error("it needs feature level {needed}, and the group is at {level}")]
+    TooNew {
+        /// The required level.
+        needed: u32,
+        /// The current level.
+        level: u32,
+    },
+    /// This member does not host the group.
+    #[error("this member has no group {0}")]
+    NoGroup(GroupId),
+    /// The disk holds a different identity or group than the bootstrap request names.
+    #[error("{0}")]
+    Bootstrap(String),
+    /// The data on this disk cannot or must not be quarantined.
+    #[error("{0}")]
+    Quarantine(String),
+    /// The identity to be added was removed before.
+    #[error("{0} was removed from the group, and no identity is used twice")]
+    Removed(MemberId),
+    /// The member is damaged or was removed.
+    #[error("{0}")]
+    OutOfService(String),
+    /// The Raft core refused a membership change or leadership transfer.
+    #[error("{0}")]
+    Raft(#[from] quorate_raft::Refusal),
+}

@@ -1,0 +1,43 @@
+//! The status fields that observers only reread after [`Effect::Changed`](quorate_group_core::Effect::Changed).
+
+use quorate_group_core::{Degradation, GroupId, Groups};
+use quorate_raft::{Index, MemberId, Role, Term};
+use quorate_wire::MemberState;
+
+#[derive(Debug, PartialEq)]
+pub struct ObservedStatus {
+    state: MemberState,
+    reason: Option<String>,
+    degradation: Option<Degradation>,
+    groups: Vec<ObservedGroup>,
+}
+
+#[derive(Debug, PartialEq)]
+struct ObservedGroup {
+    group: GroupId,
+    role: Role,
+    term: Term,
+    leader: Option<MemberId>,
+    configuration: Index,
+}
+
+impl ObservedStatus {
+    pub fn of(member: &Groups) -> Self {
+        let groups = member.ids().filter_map(|group| {
+            let raft = member.raft(group)?;
+            Some(ObservedGroup {
+                group,
+                role: raft.role(),
+                term: raft.term(),
+                leader: raft.leader(),
+                configuration: raft.configuration_index(),
+            })
+        });
+        Self {
+            state: member.state(),
+            reason: member.reason(),
+            degradation: member.degradation(),
+            groups: groups.collect(),
+        }
+    }
+}

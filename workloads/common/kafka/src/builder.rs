@@ -1,0 +1,73 @@
+//! Builds record batches, for internal topics, tools and tests.
+
+use crate::batch::{BatchHeader, NO_PRODUCER, write_header};
+use crate::records::{put_bytes, put_varint};
+
+/// A record to encode.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NewRecord<'a> {
+    /// Milliseconds since the epoch.
+    pub timestamp: i64,
+    /// The key.
+    pub key: Option<&'a [u8]>,
+    /// The value; `None` is a tombstone.
+    pub value: Option<&'a [u8]>,
+}
+
+/// The producer id, epoch and base sequence of a batch.
+#[derive(Clone, Copy, Debug)]
+pub struct ProducerStamp {
+    /// The producer's id.
+    pub producer: i64,
+    /// Its epoch.
+    pub epoch: i16,
+    /// The sequence number of the first record.
+    pub sequence: i32,
+}
+
+impl ProducerStamp {
+    /// A non-idempotent producer, whose retries can duplicate records.
+    pub const NONE: Self = Self {
+        producer: NO_PRODUCER,
+        epoch: -1,
+        sequence: -1,
+    };
+}
+
+/// Encodes an uncompressed batch with base offset 0.
+#[must_use]
+pub fn build_batch(records: &[NewRecord<'_>], stamp: ProducerStamp) -> Vec<u8> {
+    let mut bytes = vec![0; BatchHeader::BYTES];
+    let base_timestamp = records.first().map_or(0, |record| record.timestamp);
+    for (delta, record) in (0..).zip(records) {
+        let mut own = vec![0];
+        put_varint(&mut own, record.timestamp - base_timestamp);
+        put_varint(&mut own, delta);
+        put_bytes(&mut own, record.key);
+        put_bytes(&mut own, record.value);
+        // No headers.
+        put_varint(&mut own, 0);
+        put_bytes(&mut bytes, Some(&own));
+    }
+    let count = records.len() as i32;
+    let header = BatchHeader {
+        base_offset: 0,
+        length: bytes.len(),
+        leader_epoch: -1,
+        attributes: 0,
+        last_offset_delta: (count - 1).max(0),
+        base_timestamp,
+        max_timestamp: records
+            .iter()
+            .map(|record| record.timestamp)
+            .max()
+            .unwrap_or(0),
+        producer_id: stamp.producer,
+        producer_epoch: stamp.epoch,
+        base_sequence: stamp.sequence,
+        count,
+        checksum: 0,
+    };
+    write_header(&mut bytes, &header);
+    bytes
+}

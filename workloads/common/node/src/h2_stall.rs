@@ -1,0 +1,101 @@
+//! Detects stalled HTTP/2 responses. A client can keep its connection alive but never open a stream's flow-control window,
+//! and the pending response then holds memory and admission budget. In HTTP/1 the socket itself stalls, which
+//! [`crate::write_timeout`] detects.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Tracks the in-flight responses of one connection.
+#[derive(Clone, Debug, Default)]
+pub struct StallDetector(Arc<Mutex<InFlight>>);
+
+#[derive(Debug, Default)]
+struct InFlight {
+    next: u64,
+    /// When each response began to wait for the client.
+    waiting: BTreeMap<u64, Instant>,
+}
+
+/// Tracks one response until it is dropped.
+#[derive(Debug)]
+pub struct ResponseProgress {
+    detector: StallDetector,
+    id: u64,
+}
+
+impl StallDetector {
+    /// Starts tracking a response, initially waiting for the client.
+    pub fn begin(&self) -> ResponseProgress {
+        let mut in_flight = self.lock();
+        let id = in_flight.next;
+        in_flight.next += 1;
+        in_flight.waiting.insert(id, Instant::now());
+        ResponseProgress {
+            detector: self.clone(),
+            id,
+        }
+    }
+
+    /// Completes when some response has waited `timeout` for the client.
+    pub async fn stalled(&self, timeout: Duration) {
+        loop {
+            tokio::time::sleep(timeout / 4).await;
+            let now = Instant::now();
+            let in_flight = self.lock();
+            let mut waiting = in_flight.waiting.values();
+            if waiting.any(|since| now.duration_since(*since) >= timeout) {
+                return;
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, InFlight> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ResponseProgress {
+    /// The client accepted the previous frame and the next one is ready: restarts the timer.
+    pub fn on_frame_ready(&self) {
+        self.detector.lock().waiting.insert(self.id, Instant::now());
+    }
+
+    /// The body has no frame ready: stops the timer, since the client is not the cause.
+    pub fn on_body_pending(&self) {
+        self.detector.lock().waiting.remove(&self.id);
+    }
+}
+
+impl Drop for ResponseProgress {
+    fn drop(&mut self) {
+        self.detector.lock().waiting.remove(&self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_millis(400);
+
+    #[tokio::test]
+    async fn only_a_response_blocked_on_the_client_stalls() {
+        let flow = StallDetector::default();
+        let within = |time: Duration| tokio::time::timeout(time, flow.stalled(TIMEOUT));
+        assert!(within(TIMEOUT * 3).await.is_err(), "nothing is under way");
+        let ours = flow.begin();
+        ours.on_body_pending();
+        drop(flow.begin());
+        assert!(within(TIMEOUT * 3).await.is_err(), "it is our turn");
+        for _ in 0..4 {
+            ours.on_frame_ready();
+            assert!(within(TIMEOUT / 2).await.is_err(), "it moves");
+        }
+        let (_other, begun) = (flow.begin(), Instant::now());
+        flow.stalled(TIMEOUT).await;
+        assert!(begun.elapsed() < TIMEOUT, "the first of them counts");
+    }
+}

@@ -1,0 +1,113 @@
+//! The HTTP listeners of a process, with shared TLS, metrics and graceful shutdown.
+
+use std::sync::Arc;
+
+use axum::Router;
+use prometheus::Registry;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::conn::ClientAuth;
+use crate::http::metrics::HttpMetrics;
+use crate::http::origin_policy::OriginPolicy;
+use crate::serve::{ConnectionMetrics, MAX_OVERFLOW_CONNECTIONS, Server};
+use crate::tls::{Tls, register_expiry_metric};
+
+/// Connection limit of the admin and health listeners, used by the operator, the kubelet and Prometheus.
+pub const ADMIN_MAX_CONNECTIONS: usize = 64;
+/// The most file descriptors that one such listener uses.
+pub const ADMIN_MAX_FDS: usize = ADMIN_MAX_CONNECTIONS + MAX_OVERFLOW_CONNECTIONS;
+
+/// An HTTP listener with its routes and access policy.
+pub struct HttpListener {
+    /// In logs and metrics, as `client`.
+    pub name: &'static str,
+    /// An open listener.
+    pub listener: TcpListener,
+    /// Whether clients need a certificate.
+    pub client_auth: ClientAuth,
+    /// The allowed hosts and origins.
+    pub origin_policy: OriginPolicy,
+    /// The limit on concurrent connections.
+    pub max_connections: usize,
+    /// The routes.
+    pub routes: Router,
+}
+
+/// The running HTTP listeners.
+pub struct HttpListeners {
+    tls: Option<Arc<Tls>>,
+    connections: ConnectionMetrics,
+    requests: HttpMetrics,
+    stop: CancellationToken,
+    tasks: TaskTracker,
+}
+
+impl HttpListeners {
+    /// Creates an empty set. Its listeners use TLS if `tls` is set, and drain when `stop` is cancelled.
+    pub fn new(
+        tls: Option<Arc<Tls>>,
+        registry: &Registry,
+        stop: CancellationToken,
+    ) -> Result<Self, prometheus::Error> {
+        if let Some(tls) = &tls {
+            register_expiry_metric(tls, registry)?;
+        }
+        Ok(Self {
+            tls,
+            connections: ConnectionMetrics::new(registry)?,
+            requests: HttpMetrics::new(registry)?,
+            stop,
+            tasks: TaskTracker::new(),
+        })
+    }
+
+    /// Serves a listener until shutdown.
+    pub fn serve(&self, config: HttpListener) {
+        let server = self.server(config, self.tls.clone());
+        self.tasks.spawn(server.run(self.stop.clone()));
+    }
+
+    /// Like `serve`, for a process with a strict memory budget: request headers are limited to 16 KiB.
+    pub fn serve_low_memory(&self, config: HttpListener) {
+        let mut server = self.server(config, self.tls.clone());
+        server.is_low_memory = true;
+        self.tasks.spawn(server.run(self.stop.clone()));
+    }
+
+    /// Serves the health listener until the process exits, so that draining can be observed. It never uses TLS, because the
+    /// kubelet has no certificate.
+    pub fn serve_health(&self, listener: TcpListener, routes: Router) {
+        let config = HttpListener {
+            name: "health",
+            listener,
+            client_auth: ClientAuth::Disabled,
+            origin_policy: OriginPolicy::default(),
+            max_connections: ADMIN_MAX_CONNECTIONS,
+            routes,
+        };
+        tokio::spawn(self.server(config, None).run(CancellationToken::new()));
+    }
+
+    /// Waits until all listeners have stopped and their in-flight requests have finished.
+    pub async fn drained(&self) {
+        self.tasks.close();
+        self.tasks.wait().await;
+    }
+
+    fn server(&self, config: HttpListener, tls: Option<Arc<Tls>>) -> Server {
+        Server {
+            name: config.name,
+            listener: config.listener,
+            tls,
+            client_auth: config.client_auth,
+            origin_policy: config.origin_policy,
+            max_connections: config.max_connections,
+            is_low_memory: false,
+            routes: config.routes,
+            connections: self.connections.clone(),
+            requests: self.requests.clone(),
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Static member information: the fields of the status document that are the same for every kind.
+
+use std::sync::Arc;
+
+use quorate_wire::{MemberState, MemberStatus, STATUS_VERSION};
+
+use crate::tls::Tls;
+
+/// A member's identity, fixed for the life of the process.
+#[derive(Clone)]
+pub struct MemberInfo {
+    /// The kind of resource that it belongs to.
+    pub kind: &'static str,
+    /// The version of its binary.
+    pub version: &'static str,
+    /// The highest feature level that its binary can write (DESIGN, section 4).
+    pub feature_level: u32,
+    /// The resource's UID.
+    pub cluster: String,
+    /// The member's name.
+    pub name: String,
+    /// The certificates, if any were given.
+    pub tls: Option<Arc<Tls>>,
+}
+
+impl MemberInfo {
+    /// The status document of a running member. The caller fills in the kind-specific fields.
+    pub fn status(&self, incarnation: String, ready: bool) -> MemberStatus {
+        MemberStatus {
+            schema: STATUS_VERSION.into(),
+            kind: self.kind.into(),
+            name: self.name.clone(),
+            version: self.version.into(),
+            feature_level: self.feature_level,
+            cluster: self.cluster.clone(),
+            incarnation,
+            state: MemberState::Running,
+            reason: None,
+            can_set_aside: false,
+            ready,
+            insecure: self.tls.is_none(),
+            problems: self.tls.iter().filter_map(|tls| tls.problem()).collect(),
+            lacking_share: None,
+            restart_blockers: vec![],
+            summary: vec![],
+            groups: vec![],
+            own: None,
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! The member's status and readiness, with the override that test builds use.
+
+use quorate_group::GroupVitals;
+use quorate_node::health::StatusSource;
+use quorate_wire::MemberStatus;
+
+use crate::build::Build;
+
+/// The status source of the health listener.
+pub struct StatusReporter {
+    /// The Raft group's status.
+    pub group: GroupVitals,
+    /// The build, which may force unreadiness.
+    pub build: Build,
+}
+
+impl StatusSource for StatusReporter {
+    fn status(&self) -> MemberStatus {
+        let mut status = self.group.status();
+        status.ready = self.readiness().is_ok();
+        status
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        if let Some(why) = self.build.unready {
+            return Err(why.into());
+        }
+        self.group.readiness()
+    }
+}

@@ -1,0 +1,185 @@
+//! The owner's side of quota leases: hits granted in advance to busy members, which then decide locally.
+//!
+//! Leased hits are unavailable to others. The spent part is counted when the lease is returned, and all of it if the lease
+//! expires. A hit is thus never counted earlier than it was spent, and the total never exceeds what the algorithm allows.
+//!
+//! A holder keeps spending when the counter moves, and may not even learn of the move. So the lease is handed over too, and
+//! counted when it ends: counted only at the handover, it would leave the window too soon. It is also counted at the
+//! handover, for checkpoints and for recipients of older builds, which know no leases.
+
+use std::collections::VecDeque;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+
+use super::{Counters, Usage};
+use crate::Micros;
+use crate::planted::planted;
+
+/// How long the holder may spend a lease, from the time it requested it.
+pub const LEASE_DURATION: Micros = 800_000;
+/// When the owner expires a lease. This allows for a clock that runs 5 % faster, and for the return message.
+pub const LEASE_EXPIRY: Micros = 1_050_000;
+/// Leases at a time. Beyond this the owner decides every request itself.
+pub(crate) const MAX_LEASES: usize = 1 << 16;
+/// A lease is at most `remaining / (GRANT_DIVISOR * members)`, so that at most half the limit is ever refused early.
+const GRANT_DIVISOR: u32 = 4;
+
+/// A granted lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaseGrant {
+    /// The leased hits.
+    pub count: u32,
+    /// The hits that the counter has left besides these.
+    pub remaining: u32,
+    /// Time until the full quota is available again.
+    pub reset_after: Micros,
+}
+
+/// All granted leases. Clients cannot choose keys or numbers, so a fixed hash seed is safe.
+#[derive(Debug, Default)]
+pub struct Leases {
+    by_number: HashMap<u64, Usage, FixedState>,
+    by_key: HashMap<u128, u32, FixedState>,
+    /// Expiry times, earliest first. May include leases that were returned.
+    expiries: VecDeque<(Micros, u64)>,
+    /// Leases queued for handover, with their numbers.
+    pub to_hand_over: Vec<(u64, Usage)>,
+}
+
+impl Leases {
+    /// The leased hits of a counter.
+    pub fn leased(&self, key: u128) -> u32 {
+        match self.by_key.is_empty() {
+            true => 0,
+            false => self.by_key.get(&key).copied().unwrap_or(0),
+        }
+    }
+
+    fn add(&mut self, number: u64, mut amount: Usage, now: Micros) {
+        let leased = self.by_key.entry(amount.key).or_default();
+        // Counts that arrive in a handover are unchecked, and their sum could overflow.
+        amount.count = amount.count.min(u32::MAX - *leased);
+        *leased += amount.count;
+        self.by_number.insert(number, amount);
+        self.expiries.push_back((now + LEASE_EXPIRY, number));
+    }
+
+    fn remove(&mut self, number: u64) -> Option<Usage> {
+        let lease = self.by_number.remove(&number)?;
+        if let Some(leased) = self.by_key.get_mut(&lease.key) {
+            *leased -= lease.count;
+            if *leased == 0 {
+                self.by_key.remove(&lease.key);
+            }
+        }
+        Some(lease)
+    }
+}
+
+impl Counters {
+    /// Grants the wanted hits, capped at one member's share. Returns `None` if that is 0, or if `number` is in use.
+    pub fn grant_lease(
+        &mut self,
+        number: u64,
+        wanted: &Usage,
+        members: u32,
+        now: Micros,
+    ) -> Option<LeaseGrant> {
+        self.advance(now);
+        let (key, quota) = (wanted.key, &wanted.quota);
+        let is_duplicate = self.leases.by_number.contains_key(&number);
+        if is_duplicate || self.leases.expiries.len() >= MAX_LEASES {
+            return None;
+        }
+        let (slot, others) = (
+            self.find_or_insert(key, wanted.shard_key, quota)?,
+            self.withheld(key),
+        );
+        let (entry, now) = (&mut self.entries[slot], self.now);
+        entry
+            .state
+            .as_dyn_mut()
+            .advance(quota, now, &mut self.log_budget);
+        let count = entry.state.as_dyn();
+        let free = count.remaining(quota, now).saturating_sub(others);
+        let part = free / GRANT_DIVISOR.saturating_mul(members.max(1));
+        let granted = Usage {
+            count: wanted.count.min(part),
+            ..*wanted
+        };
+        if granted.count == 0 {
+            return None;
+        }
+        // The entry must outlive the lease.
+        entry.expires_at = entry.expires_at.max(now + LEASE_EXPIRY + 1);
+        let fresh_in = count.reset_at(quota).saturating_sub(now);
+        self.leases.add(number, granted, now);
+        Some(LeaseGrant {
+            count: granted.count,
+            remaining: free - granted.count,
+            reset_after: fresh_in,
+        })
+    }
+
+    /// Ends a lease and counts its `spent` hits. Does nothing if the lease has already expired.
+    pub fn return_lease(&mut self, number: u64, spent: u32, now: Micros) {
+        self.advance(now);
+        self.end_lease(number, spent);
+    }
+
+    /// Takes over a lease that the previous owner granted. Up to `MAX_LEASES` fit in addition to this member's own.
+    pub(super) fn inherit_lease(&mut self, number: u64, lease: Usage) {
+        if self.leases.by_number.contains_key(&number)
+            || self.leases.expiries.len() >= 2 * MAX_LEASES
+        {
+            return;
+        }
+        let ends = self.now + LEASE_EXPIRY + 1;
+        let Some(slot) = self.find_or_insert(lease.key, lease.shard_key, &lease.quota) else {
+            return self
+                .overflow
+                .add(lease.key, ends.saturating_add(lease.quota.length()));
+        };
+        self.entries[slot].expires_at = self.entries[slot].expires_at.max(ends);
+        self.leases.add(number, lease, self.now);
+    }
+
+    /// Counts the selected leases as fully spent, and queues them for handover.
+    pub(super) fn end_leases_of(&mut self, is_one: impl Fn(&Usage) -> bool) {
+        if planted!(LeasesNotHandedOver) {
+            return;
+        }
+        let loans = self.leases.by_number.iter();
+        let ending = loans.filter(|(_, amount)| is_one(amount));
+        let mut ending: Vec<_> = ending.map(|(number, lease)| (*number, *lease)).collect();
+        ending.sort_unstable_by_key(|(number, _)| *number);
+        for (number, _) in &ending {
+            self.end_lease(*number, u32::MAX);
+        }
+        self.leases.to_hand_over = ending;
+    }
+
+    pub(super) fn expire_leases(&mut self) {
+        while let Some((ends, number)) = self.leases.expiries.front().copied()
+            && ends <= self.now
+        {
+            self.leases.expiries.pop_front();
+            let spent = if planted!(ExpiredLeaseNotCounted) {
+                0
+            } else {
+                u32::MAX
+            };
+            self.end_lease(number, spent);
+        }
+    }
+
+    fn end_lease(&mut self, number: u64, spent: u32) {
+        let Some(lease) = self.leases.remove(number) else {
+            return;
+        };
+        if let Some(slot) = self.find(lease.key) {
+            self.consume(slot, &lease.quota, spent.min(lease.count));
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The owner's side of two-phase reservations (see [`crate::TwoPhaseReservation`]). Reserved hits are unavailable to other
+//! requests, and count as consumed only on commit.
+
+use std::collections::VecDeque;
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+
+use super::{Claim, Counters};
+use crate::planted::planted;
+use crate::{Action, ClaimResult, Micros};
+
+/// How long a reservation lasts. By then the coordinator has all responses or has timed out.
+pub const RESERVATION_TTL: Micros = 320_000;
+/// Claims reserved at a time. Beyond this nothing is reserved, so a request may be overtaken and refused at commit.
+const MAX_RESERVATIONS: usize = 1 << 16;
+
+/// All reservations. Clients cannot choose keys or numbers, so a fixed hash seed is safe.
+#[derive(Debug, Default)]
+pub struct Reservations {
+    by_request: HashMap<u64, Vec<(u128, u32)>, FixedState>,
+    by_key: HashMap<u128, u32, FixedState>,
+    /// Expiry times, earliest first. May include reservations that were committed or released.
+    expiries: VecDeque<(Micros, u64)>,
+    claims: usize,
+}
+
+impl Reservations {
+    /// The reserved hits of a counter.
+    pub fn reserved(&self, key: u128) -> u32 {
+        match self.by_key.is_empty() || planted!(ReservationsIgnored) {
+            true => 0,
+            false => self.by_key.get(&key).copied().unwrap_or(0),
+        }
+    }
+
+    fn add(&mut self, request: u64, claims: Vec<(u128, u32)>, now: Micros) {
+        for (key, count) in &claims {
+            *self.by_key.entry(*key).or_default() += count;
+        }
+        self.claims += claims.len();
+        self.by_request.entry(request).or_default().extend(claims);
+        self.expiries.push_back((now + RESERVATION_TTL, request));
+    }
+
+    /// Drops a request's reservations on the counters that `is_one` selects.
+    pub fn remove(&mut self, request: u64, is_one: impl Fn(u128) -> bool) {
+        let Some(claims) = self.by_request.get_mut(&request) else {
+            return;
+        };
+        let before = claims.len();
+        claims.retain(|(key, count)| {
+            let stays = !is_one(*key);
+            if !stays && let Some(all) = self.by_key.get_mut(key) {
+                *all -= count;
+                if *all == 0 {
+                    self.by_key.remove(key);
+                }
+            }
+            stays
+        });
+        self.claims -= before - claims.len();
+        if claims.is_empty() {
+            self.by_request.remove(&request);
+        }
+    }
+
+    pub fn expire(&mut self, now: Micros) {
+        while let Some((ends, request)) = self.expiries.front().copied()
+            && ends <= now
+            && !planted!(ReservationNeverExpires)
+        {
+            self.expiries.pop_front();
+            self.remove(request, |_| true);
+        }
+    }
+}
+
+impl Counters {
+    /// Reserves the hits of a request that is allowed here.
+    pub(super) fn reserve(&mut self, request: u64, claims: &[Claim], results: &[ClaimResult]) {
+        let has_room = self.reservations.claims + claims.len() <= MAX_RESERVATIONS
+            && self.reservations.expiries.len() < MAX_RESERVATIONS;
+        let pairs = claims.iter().zip(results).filter(|_| has_room);
+        let held = pairs.filter(|(claim, result)| {
+            result.is_within_limit && claim.action == Action::Consume && claim.cost > 0
+        });
+        let held: Vec<_> = held.map(|(claim, _)| (claim.key, claim.cost)).collect();
+        if held.is_empty() {
+            return;
+        }
+        for (key, _) in &held {
+            // The entry must outlive the reservation.
+            if let Some(at) = self.find(*key) {
+                let entry = &mut self.entries[at];
+                entry.expires_at = entry.expires_at.max(self.now + RESERVATION_TTL + 1);
+            }
+        }
+        self.reservations.add(request, held, self.now);
+    }
+
+    /// Releases the reservations of a request that another owner refused.
+    pub fn release(&mut self, request: u64, now: Micros) {
+        self.advance(now);
+        self.reservations.remove(request, |_| true);
+    }
+}

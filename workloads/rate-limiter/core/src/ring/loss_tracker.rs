@@ -1,0 +1,240 @@
+//! Tracks which counters may have lost usage in an ownership change. Those are in doubt: `onPartition` applies for one window.
+//!
+//! Ownership moves by slot. After a slot's counters, the old owner sends a receipt. It is valid for one ring version and says
+//! how long usage lost in earlier changes may still count. An owner without a receipt assumes that any amount of usage was
+//! lost. A late receipt ends that assumption.
+//!
+//! Nothing is assumed lost in a ring that no member has ever left, so a new cluster starts with full limits in any join order.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::{ProcessId, Ring, RingChange, SLOTS, TAKEOVER_DELAY, is_gossip_key, slot};
+use crate::planted::planted;
+use crate::rules::LONG_WINDOW;
+use crate::{Claim, Decision, Micros, OnPartition, Quota, Source};
+
+/// The longest window that can be in doubt. Counters of longer windows are replicated.
+const MAX_WINDOW: Duration = Duration::from_micros(LONG_WINDOW);
+
+/// Confirms a complete handover. Each value is how long previously lost usage may still count in the longest window.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HandoverReceipt {
+    /// The slots that the recipient now owns.
+    pub slots: Vec<(u16, Micros)>,
+    /// For a joining member: covers the sender's part of the gossip counters.
+    pub gossip: Option<Micros>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct SlotState {
+    version: u64,
+    /// From this time on, no lost usage counts.
+    complete_at: Duration,
+}
+
+/// The in-doubt state of one process. Times are on its own clock, like those of the ownership lease.
+#[derive(Debug)]
+pub struct LossTracker {
+    id: ProcessId,
+    /// The version of the last ring seen.
+    version: u64,
+    slots: Vec<SlotState>,
+    /// The state of the gossip counters as of the ring that this process joined, and the number of peers then.
+    gossip: (SlotState, usize),
+    /// The same from the receipts so far, and their number.
+    gossip_receipts: (SlotState, usize),
+}
+
+/// When usage that is assumed lost now stops counting. The old owner and its leases may be active for the takeover delay.
+fn assumed_lost_until(now: Duration) -> Duration {
+    match planted!(LostCountersReset) {
+        true => Duration::ZERO,
+        false => now + TAKEOVER_DELAY + MAX_WINDOW,
+    }
+}
+
+/// Whether no member both joined and left between the two rings. If so, a slot owned in both was owned throughout.
+fn has_no_hidden_changes(before: &Ring, after: &Ring) -> bool {
+    let came = after.ids().filter(|id| !before.has(id)).count();
+    let names = before.members.keys();
+    let went = names.filter(|it| !after.members.contains_key(*it)).count();
+    after.version - before.version == (came + went) as u64
+}
+
+impl LossTracker {
+    /// Creates the state of a process that has seen no ring.
+    #[must_use]
+    pub fn new(id: ProcessId) -> Self {
+        Self {
+            id,
+            version: 0,
+            slots: vec![SlotState::default(); SLOTS.into()],
+            gossip: Default::default(),
+            gossip_receipts: Default::default(),
+        }
+    }
+
+    /// Applies a newer ring. Call it before deciding by that ring.
+    pub fn on_ring(&mut self, before: &Ring, after: &Ring, now: Duration) {
+        let version = after.version;
+        self.version = version;
+        if !after.has(&self.id) {
+            return;
+        }
+        let complete_at = match after.has_only_grown() {
+            true => Duration::ZERO,
+            false => assumed_lost_until(now),
+        };
+        let stays = before.has(&self.id) && has_no_hidden_changes(before, after);
+        for (slot, state) in (0..).zip(&mut self.slots) {
+            if state.version == version || !after.owns(&self.id.name, slot) {
+                continue;
+            }
+            match stays && state.version == before.version {
+                true => state.version = version,
+                false => {
+                    *state = SlotState {
+                        version,
+                        complete_at,
+                    }
+                }
+            }
+        }
+        if !before.has(&self.id) {
+            self.gossip = (
+                SlotState {
+                    version,
+                    complete_at,
+                },
+                after.members.len() - 1,
+            );
+            self.check_gossip_receipts();
+        }
+    }
+
+    /// The receipts to send, by recipient, after the counters of a change have been handed over.
+    pub fn issue_receipts(
+        &mut self,
+        change: &RingChange,
+        now: Duration,
+    ) -> BTreeMap<String, HandoverReceipt> {
+        let (before, after) = (change.before(), change.after());
+        // Under a missed version, another member may have counted.
+        let is_next = before.has(&self.id) && before.version + 1 == after.version;
+        let rest = |state: &SlotState| match planted!(DoubtNotHandedOver) {
+            true => 0,
+            false => state.complete_at.saturating_sub(now).as_micros() as Micros,
+        };
+        let mut given = BTreeMap::<String, HandoverReceipt>::new();
+        for (slot, state) in (0..SLOTS).zip(&mut self.slots) {
+            let was_own = before.owns(&self.id.name, slot.into());
+            let recipient = was_own.then(|| after.owner(slot.into())).flatten();
+            let Some(recipient) = recipient.filter(|recipient| *recipient != self.id.name) else {
+                continue;
+            };
+            if state.version != before.version {
+                // The slot has already returned, and the counters that came back with it were just handed over.
+                state.complete_at = assumed_lost_until(now);
+            } else if is_next {
+                let receipt = given.entry(recipient.to_owned()).or_default();
+                receipt.slots.push((slot, rest(state)));
+            }
+        }
+        for name in change.joining().filter(|_| is_next && after.has(&self.id)) {
+            let receipt = given.entry(name.to_owned()).or_default();
+            receipt.gossip = Some(rest(&self.gossip.0));
+        }
+        given
+    }
+
+    /// Records that another member has completed its handover for this ring version.
+    pub fn on_receipt(&mut self, version: u64, receipt: &HandoverReceipt, now: Duration) {
+        let state = |rest: Micros| SlotState {
+            version,
+            complete_at: now + Duration::from_micros(rest).min(TAKEOVER_DELAY + MAX_WINDOW),
+        };
+        // Under a later ring, this member may have passed some slots on before these counters arrived.
+        if version < self.version {
+            return;
+        }
+        for (slot, rest) in &receipt.slots {
+            if let Some(own) = self.slots.get_mut(usize::from(*slot)) {
+                *own = state(*rest);
+            }
+        }
+        if let Some(mut state) = receipt.gossip.map(state) {
+            let (known, mut count) = self.gossip_receipts;
+            match known.version == version {
+                true => state.complete_at = state.complete_at.max(known.complete_at),
+                false => count = 0,
+            }
+            self.gossip_receipts = (state, count + 1);
+            self.check_gossip_receipts();
+        }
+    }
+
+    fn check_gossip_receipts(&mut self) {
+        let (own, receipt) = (self.gossip, self.gossip_receipts);
+        if (own.0.version, own.1) == (receipt.0.version, receipt.1) {
+            self.gossip = receipt;
+        }
+    }
+
+    /// How long lost usage may still count in this counter. `None` if it is not in doubt.
+    #[must_use]
+    pub fn in_doubt_for(
+        &self,
+        (key, shard_key): (u128, u64),
+        quota: &Quota,
+        now: Duration,
+    ) -> Option<Micros> {
+        let state = match is_gossip_key(key) {
+            true => self.gossip.0,
+            false => self.slots[usize::from(slot(shard_key))],
+        };
+        let shorter = MAX_WINDOW.checked_sub(Duration::from_micros(quota.length()))?;
+        let rest = state.complete_at.checked_sub(now + shorter)?;
+        Some(rest.as_micros() as Micros).filter(|rest| *rest > 0)
+    }
+
+    /// Decides claims with `decide`, which runs on the local counters. What they refuse is over limit whatever was lost.
+    /// Otherwise, in doubt, `Deny` allows nothing, `Allow` holds nothing back, and `Local` holds back the other members' shares.
+    pub fn decide(
+        &self,
+        claims: &[Claim],
+        members: u32,
+        now: Duration,
+        decide: impl FnOnce(&[Claim]) -> Decision,
+    ) -> Decision {
+        let doubt =
+            |claim: &Claim| self.in_doubt_for((claim.key, claim.shard_key), &claim.quota, now);
+        if claims.iter().all(|claim| doubt(claim).is_none()) {
+            return decide(claims);
+        }
+        let careful = claims.iter().map(|claim| {
+            let (most, members) = (claim.quota.capacity(), members.max(1));
+            let reserved = match doubt(claim).map(|_| claim.on_partition) {
+                None | Some(OnPartition::Allow) => 0,
+                Some(OnPartition::Local) => most / members * (members - 1),
+                Some(OnPartition::Deny) => u32::MAX,
+            };
+            Claim {
+                reserved: claim.reserved.max(reserved),
+                ..claim.clone()
+            }
+        });
+        let mut decision = decide(&careful.collect::<Vec<_>>());
+        for (claim, result) in claims.iter().zip(&mut decision.results) {
+            let Some(rest) = doubt(claim) else { continue };
+            result.source = Source::InDoubt(rest);
+            if claim.on_partition == OnPartition::Deny && !result.is_within_limit {
+                result.retry_after = result.retry_after.map(|_| rest);
+            }
+        }
+        decision
+    }
+}

@@ -1,0 +1,199 @@
+//! Tests of in-doubt tracking, with members that all see each ring at the same time.
+
+use super::*;
+use crate::ring::Command;
+use crate::test_network::claim;
+use crate::{Algorithm, Counters, DecisionMode, Unit};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+struct World {
+    ring: Ring,
+    members: BTreeMap<String, LossTracker>,
+    now: Duration,
+}
+
+/// Receipts in flight, with recipient and ring version.
+type Sent = Vec<(String, u64, HandoverReceipt)>;
+
+impl World {
+    fn of_three() -> Self {
+        let mut world = Self::default();
+        for name in ["a", "b", "c"] {
+            // Nothing need arrive.
+            world.start(name);
+        }
+        world
+    }
+
+    fn change(&mut self, commands: Vec<Command>) -> Sent {
+        let (before, mut sent) = (self.ring.clone(), Sent::new());
+        assert!(commands.into_iter().all(|it| self.ring.apply(it)));
+        for tracker in self.members.values_mut() {
+            tracker.on_ring(&before, &self.ring, self.now);
+            let change = RingChange::new(&tracker.id, &before, &self.ring);
+            let given = tracker.issue_receipts(&change, self.now).into_iter();
+            sent.extend(given.map(|(recipient, it)| (recipient, self.ring.version, it)));
+        }
+        sent
+    }
+
+    fn start(&mut self, name: &str) -> Sent {
+        let id = ProcessId {
+            name: name.into(),
+            incarnation: self.ring.version + 1,
+        };
+        self.members
+            .insert(name.into(), LossTracker::new(id.clone()));
+        let replaces = self.ring.members.get(name).copied();
+        self.change(vec![Command::Join { id, replaces }])
+    }
+
+    fn leave(&mut self, name: &str) -> Sent {
+        let sent = self.change(vec![Command::Leave(self.ring.id(name).unwrap())]);
+        self.members.remove(name);
+        sent
+    }
+
+    fn arrive(&mut self, sent: Sent) {
+        for (recipient, version, receipt) in sent {
+            if let Some(tracker) = self.members.get_mut(&recipient) {
+                tracker.on_receipt(version, &receipt, self.now);
+            }
+        }
+    }
+
+    fn restart(&mut self, name: &str) {
+        let sent = self.leave(name);
+        self.arrive(sent);
+        let sent = self.start(name);
+        self.arrive(sent);
+    }
+
+    fn own(&self, name: &str) -> Vec<u64> {
+        let roots = 0..100;
+        roots.filter(|it| self.ring.owns(name, *it)).collect()
+    }
+
+    fn doubted(&self, unit: Unit) -> Vec<u64> {
+        let quota = Quota::new(Algorithm::SlidingLog, 1, unit);
+        let doubts = |root: &u64| {
+            let tracker = &self.members[self.ring.owner(*root).unwrap()];
+            tracker.in_doubt_for((0, *root), &quota, self.now).is_some()
+        };
+        (0..100).filter(doubts).collect()
+    }
+
+    /// The number of members whose gossip counters are in doubt.
+    fn gossip_in_doubt(&self) -> usize {
+        let quota = Quota::new(Algorithm::SlidingLog, 1, Unit::Hour);
+        let doubts =
+            |tracker: &&LossTracker| tracker.in_doubt_for((1, 0), &quota, self.now).is_some();
+        self.members.values().filter(doubts).count()
+    }
+}
+
+#[test]
+fn first_start_and_graceful_restart_lose_nothing() {
+    let mut world = World::of_three();
+    for name in ["a", "b", "c", "a"] {
+        assert!(world.doubted(Unit::Hour).is_empty());
+        assert_eq!(world.gossip_in_doubt(), 0);
+        world.restart(name);
+    }
+}
+
+#[test]
+fn crashed_owners_counters_are_in_doubt_for_one_window() {
+    let mut world = World::of_three();
+    let own = world.own("b");
+    let sent = world.start("b");
+    world.arrive(sent);
+    assert_eq!(world.doubted(Unit::Second), own);
+    assert_eq!(world.gossip_in_doubt(), 0);
+    world.now += MINUTE;
+    world.restart("b");
+    world.restart("c");
+    assert_eq!(world.doubted(Unit::Minute), own);
+    world.now += TAKEOVER_DELAY;
+    assert!(world.doubted(Unit::Minute).is_empty() && world.doubted(Unit::Day).is_empty());
+    assert_eq!(world.doubted(Unit::Hour), own);
+    world.now += 59 * MINUTE;
+    assert!(world.doubted(Unit::Hour).is_empty());
+}
+
+#[test]
+fn late_receipt_ends_doubt_unless_the_ring_changed() {
+    for changes in [false, true] {
+        let mut world = World::of_three();
+        let (own, late) = (world.own("b"), world.leave("b"));
+        assert_eq!(world.doubted(Unit::Hour), own);
+        if changes {
+            let sent = world.start("b");
+            world.arrive(sent);
+        }
+        world.arrive(late);
+        assert_eq!(world.doubted(Unit::Hour).is_empty(), !changes);
+    }
+}
+
+#[test]
+fn missed_ring_version_keeps_slots_that_cannot_have_moved() {
+    let mut world = World::of_three();
+    let kept = world.own("a");
+    let leave = |name| Command::Leave(world.ring.id(name).unwrap());
+    let sent = world.change(vec![leave("b"), leave("c")]);
+    world.arrive(sent);
+    assert_eq!(world.doubted(Unit::Hour).len(), 100 - kept.len());
+    let id = ProcessId {
+        name: "d".into(),
+        incarnation: 9,
+    };
+    let (leave, replaces) = (Command::Leave(id.clone()), None);
+    world.change(vec![Command::Join { id, replaces }, leave]);
+    assert_eq!(world.doubted(Unit::Hour).len(), 100);
+}
+
+#[test]
+fn gossip_counters_are_in_doubt_after_all_members_crash() {
+    let mut world = World::of_three();
+    world.members.clear();
+    for name in ["a", "b", "c"] {
+        let sent = world.start(name);
+        world.arrive(sent);
+    }
+    assert_eq!(world.gossip_in_doubt(), 3);
+}
+
+#[test]
+fn on_partition_applies_while_in_doubt() {
+    let mut world = World::of_three();
+    let root = world.own("b")[0];
+    world.start("b");
+    for (on_partition, algorithm, limit, expected) in [
+        (OnPartition::Deny, Algorithm::SlidingLog, 10, [0, 0]),
+        (OnPartition::Allow, Algorithm::SlidingLog, 10, [10, 0]),
+        (OnPartition::Local, Algorithm::SlidingLog, 10, [4, 0]),
+        (OnPartition::Local, Algorithm::SlidingLog, 2, [2, 0]),
+        // The bucket refills at the full rate.
+        (OnPartition::Local, Algorithm::TokenBucket, 10, [4, 3]),
+    ] {
+        let claims = [Claim {
+            key: 4,
+            shard_key: root,
+            on_partition,
+            ..claim(algorithm, limit, 60, 1)
+        }];
+        let mut counters = Counters::new(99);
+        let allowed = [1, 19].map(|seconds| {
+            let mut decide = || {
+                let (now, time) = (Duration::from_secs(seconds), seconds * 1_000_000);
+                let decide = |it: &[Claim]| counters.decide(it, DecisionMode::Decide, time);
+                world.members["b"].decide(&claims, 3, now, decide)
+            };
+            (0..20).filter(|_| decide().is_allowed).count()
+        });
+        assert_eq!(allowed, expected, "{on_partition:?}, {algorithm:?}");
+    }
+}

@@ -1,0 +1,248 @@
+//! Sliding log: stores each request for one window, so that no window ever exceeds the limit.
+
+use std::collections::VecDeque;
+
+use super::CounterState;
+use crate::codec::{Malformed, Reader};
+use crate::{Micros, Quota};
+
+/// The budget of entries that all sliding logs share.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LogBudget {
+    used: usize,
+    capacity: usize,
+}
+
+impl LogBudget {
+    pub fn new(most: usize) -> Self {
+        Self {
+            used: 0,
+            capacity: most,
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.used == 0
+    }
+}
+
+/// The time and cost of each allowed request, oldest first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SlidingLog {
+    entries: VecDeque<(Micros, u32)>,
+    used: u32,
+}
+
+impl SlidingLog {
+    /// Encodes the state relative to `now`, for a member with another clock.
+    pub fn put(&self, now: Micros, out: &mut Vec<u8>) {
+        out.extend((self.entries.len() as u32).to_be_bytes());
+        for (at, cost) in &self.entries {
+            out.extend(now.saturating_sub(*at).to_be_bytes());
+            out.extend(cost.to_be_bytes());
+        }
+    }
+
+    /// Decodes a log. If it exceeds the budget, all hits are dated to the last entry, which can only refuse more.
+    pub fn read(
+        reader: &mut Reader<'_>,
+        now: Micros,
+        budget: &mut LogBudget,
+    ) -> Result<Self, Malformed> {
+        let taken = (0..reader.u32()?).map(|_| {
+            let at = now.saturating_sub(reader.u64()?);
+            Ok((at, reader.u32()?))
+        });
+        let mut taken = taken.collect::<Result<VecDeque<_>, Malformed>>()?;
+        let mut costs = taken.iter().map(|(_, cost)| *cost);
+        let used = costs.try_fold(0, u32::checked_add).ok_or(Malformed)?;
+        if !taken.iter().is_sorted_by_key(|(at, _)| *at) {
+            return Err(Malformed);
+        }
+        if let Some((last, _)) = taken.back().copied()
+            && budget.used + taken.len() > budget.capacity
+        {
+            taken = [(last, used)].into();
+        }
+        budget.used += taken.len();
+        Ok(Self {
+            entries: taken,
+            used,
+        })
+    }
+
+    pub fn add(&mut self, other: Self, budget: &mut LogBudget) {
+        for (at, cost) in other.entries {
+            let counted = cost.min(u32::MAX - self.used);
+            self.used += counted;
+            match counted {
+                0 => budget.used -= 1,
+                _ => self.entries.push_back((at, counted)),
+            }
+        }
+        self.entries.make_contiguous().sort_unstable();
+    }
+
+    /// Merges two copies of one counter: the one with more usage in the last `length` wins.
+    pub fn merge(&mut self, mut other: Self, length: Micros, now: Micros, budget: &mut LogBudget) {
+        self.expire(length, now, budget);
+        other.expire(length, now, budget);
+        if other.used >= self.used {
+            std::mem::swap(self, &mut other);
+        }
+        other.release(budget);
+    }
+
+    fn expire(&mut self, length: Micros, now: Micros, budget: &mut LogBudget) {
+        while let Some((at, cost)) = self.entries.front()
+            && at.saturating_add(length) <= now
+        {
+            self.used -= cost;
+            budget.used -= 1;
+            self.entries.pop_front();
+        }
+    }
+
+    /// The time of the newest entry.
+    pub fn last(&self) -> Option<Micros> {
+        self.entries.back().map(|(at, _)| *at)
+    }
+
+    pub fn release(&mut self, budget: &mut LogBudget) {
+        budget.used -= self.entries.len();
+        *self = Self::default();
+    }
+}
+
+impl CounterState for SlidingLog {
+    fn advance(&mut self, quota: &Quota, now: Micros, budget: &mut LogBudget) {
+        self.expire(quota.length(), now, budget);
+        // Free the capacity left over from a burst.
+        if self.entries.capacity() > 4 * (self.entries.len() + 4) {
+            self.entries.shrink_to(2 * self.entries.len());
+        }
+    }
+
+    fn remaining(&self, quota: &Quota, _: Micros) -> u32 {
+        quota.limit.saturating_sub(self.used)
+    }
+
+    fn retry_after(&self, quota: &Quota, now: Micros, cost: u32) -> Option<Micros> {
+        let most = quota.limit.checked_sub(cost)?;
+        let (mut left, mut wait) = (self.used, 0);
+        for (at, cost) in &self.entries {
+            if left <= most {
+                break;
+            }
+            left -= cost;
+            wait = at.saturating_add(quota.length()) - now;
+        }
+        Some(wait)
+    }
+
+    fn consume(&mut self, _: &Quota, now: Micros, cost: u32, budget: &mut LogBudget) {
+        let cost = cost.min(u32::MAX - self.used);
+        if cost == 0 {
+            return;
+        }
+        self.used += cost;
+        let is_full = budget.used >= budget.capacity;
+        match self.entries.back_mut() {
+            // If the budget is exhausted, move the last entry to now, which can only refuse more.
+            Some((at, taken)) if *at == now || is_full => (*at, *taken) = (now, *taken + cost),
+            _ => {
+                budget.used += 1;
+                self.entries.push_back((now, cost));
+            }
+        }
+    }
+
+    fn refund(&mut self, _: &Quota, cost: u32, budget: &mut LogBudget) {
+        let mut left = cost.min(self.used);
+        self.used -= left;
+        while let Some((_, taken)) = self.entries.back_mut()
+            && left > 0
+        {
+            let back = left.min(*taken);
+            (*taken, left) = (*taken - back, left - back);
+            if *taken == 0 {
+                budget.used -= 1;
+                self.entries.pop_back();
+            }
+        }
+    }
+
+    fn reset_at(&self, quota: &Quota) -> Micros {
+        let last = self.entries.back();
+        last.map_or(0, |(at, _)| at.saturating_add(quota.length()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::super::reference::{NOW, Reference, check, quotas, steps};
+    use super::*;
+    use crate::Algorithm;
+
+    /// Reference implementation that keeps every allowed request.
+    struct FullHistory {
+        quota: Quota,
+        taken: Vec<(Micros, u32)>,
+    }
+
+    impl Reference for FullHistory {
+        fn new(quota: Quota) -> Self {
+            let taken = Vec::new();
+            Self { quota, taken }
+        }
+
+        fn admits(&mut self, now: Micros, cost: u32) -> bool {
+            let since = now - self.quota.length();
+            let late = self.taken.iter().filter(|(at, _)| *at > since);
+            let admits = late.map(|(_, cost)| cost).sum::<u32>() + cost <= self.quota.limit;
+            self.taken.extend(admits.then_some((now, cost)));
+            admits
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn agrees_with_the_full_history(
+            quota in quotas(Algorithm::SlidingLog), steps in steps(),
+        ) {
+            check::<FullHistory>(quota, &steps);
+        }
+
+        #[test]
+        fn exhausted_log_budget_never_admits_more(
+            quota in quotas(Algorithm::SlidingLog), steps in steps(), most in 0_usize..4,
+        ) {
+            let (mut log, mut room, mut now) = (SlidingLog::default(), LogBudget::new(most), NOW);
+            let mut all = FullHistory::new(quota);
+            for step in steps {
+                now += step.after;
+                log.advance(&quota, now, &mut room);
+                if step.cost <= log.remaining(&quota, now) {
+                    prop_assert!(all.admits(now, step.cost));
+                    log.consume(&quota, now, step.cost, &mut room);
+                }
+                prop_assert_eq!(room.used, log.entries.len());
+                prop_assert!(room.used <= most.max(1));
+            }
+        }
+    }
+
+    #[test]
+    fn refund_removes_the_newest_entries() {
+        let quota = Quota::new(Algorithm::SlidingLog, 10, crate::Unit::Second);
+        let (mut log, mut budget) = (SlidingLog::default(), LogBudget::new(9));
+        log.consume(&quota, NOW, 3, &mut budget);
+        log.consume(&quota, NOW + 1, 3, &mut budget);
+        log.refund(&quota, 4, &mut budget);
+        assert_eq!((log.remaining(&quota, NOW), budget.used), (8, 1));
+        log.refund(&quota, 9, &mut budget);
+        assert_eq!((log.remaining(&quota, NOW), budget.used), (10, 0));
+    }
+}

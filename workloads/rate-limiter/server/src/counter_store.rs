@@ -1,0 +1,184 @@
+//! This member's counter table behind a lock, with the clock that drives it.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use quorate_rate_limiter_core::ring::{Malformed, Ring, RingChange};
+use quorate_rate_limiter_core::{
+    Claim, Counters, Decision, DecisionMode, LeaseGrant, Micros, Usage,
+};
+use rustix::time::{ClockId, clock_gettime};
+
+/// Bulk operations release the lock after this many counters, or a small multiple.
+const BATCH_SIZE: usize = 256;
+
+/// Encoded chunks by recipient, and the index at which to continue.
+pub type Chunks = (Vec<(String, Vec<u8>)>, usize);
+
+/// Thread-safe access to [`Counters`].
+pub struct CounterStore {
+    counters: Mutex<Counters>,
+    clock: Clock,
+}
+
+/// Reads the wall clock once and then advances monotonically, so that clock steps do not affect limits.
+struct Clock {
+    origin: Duration,
+    epoch: Micros,
+}
+
+/// `CLOCK_BOOTTIME`: monotonic, and advancing during suspend, as leases require.
+pub fn uptime() -> Duration {
+    let time = clock_gettime(ClockId::Boottime);
+    let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
+    Duration::new(seconds, u32::try_from(time.tv_nsec).unwrap_or_default())
+}
+
+impl Clock {
+    fn new() -> Self {
+        let since = SystemTime::now().duration_since(UNIX_EPOCH);
+        Self {
+            origin: uptime(),
+            epoch: since.map_or(0, |since| since.as_micros() as Micros),
+        }
+    }
+
+    fn now(&self) -> Micros {
+        self.epoch + uptime().saturating_sub(self.origin).as_micros() as Micros
+    }
+}
+
+impl CounterStore {
+    /// Creates an empty store.
+    pub fn new(max_counters: usize) -> Self {
+        Self {
+            counters: Mutex::new(Counters::new(max_counters)),
+            clock: Clock::new(),
+        }
+    }
+
+    /// The counters' current time.
+    pub fn now(&self) -> Micros {
+        self.clock.now()
+    }
+
+    /// Decides all claims of a request atomically.
+    pub fn decide(&self, claims: &[Claim], mode: DecisionMode) -> Decision {
+        let now = self.clock.now();
+        self.counters().decide(claims, mode, now)
+    }
+
+    /// Grants a lease. See [`Counters::grant_lease`].
+    pub fn grant_lease(&self, number: u64, wanted: &Usage, members: u32) -> Option<LeaseGrant> {
+        let now = self.clock.now();
+        self.counters().grant_lease(number, wanted, members, now)
+    }
+
+    /// Ends a lease and counts its `spent` hits.
+    pub fn return_lease(&self, number: u64, spent: u32) {
+        let now = self.clock.now();
+        self.counters().return_lease(number, spent, now);
+    }
+
+    /// Releases a request's reservations.
+    pub fn release(&self, request: u64) {
+        let now = self.clock.now();
+        self.counters().release(request, now);
+    }
+
+    /// Adds hits that other members allowed.
+    pub fn add_usage(&self, amounts: &[Usage]) {
+        let now = self.clock.now();
+        // In batches, so that requests do not wait long for the lock.
+        for amounts in amounts.chunks(BATCH_SIZE) {
+            let mut counters = self.counters();
+            amounts.iter().for_each(|it| counters.add_usage(it, now));
+        }
+    }
+
+    /// Ends the leases of outgoing counters. See [`Counters::close_leases`].
+    pub fn close_leases(&self, change: &RingChange) {
+        let now = self.clock.now();
+        self.counters().close_leases(change, now);
+    }
+
+    /// See [`Counters::is_complete`].
+    pub fn is_complete(&self) -> bool {
+        self.counters().is_complete()
+    }
+
+    /// Hands over one batch of counters, starting at index `from`. Returns `None` at the end of the table.
+    pub fn hand_over(&self, from: usize, change: &RingChange) -> Option<Chunks> {
+        let (mut counters, now) = (self.counters(), self.clock.now());
+        let next = from + 4 * BATCH_SIZE;
+        let is_there = from < counters.len();
+        is_there.then(|| (counters.hand_over(from..next, change, now), next))
+    }
+
+    /// See [`Counters::drop_handed_over`]. Releases the lock between batches.
+    pub fn drop_handed_over(&self, change: &RingChange, unreached: &BTreeSet<String>) {
+        for from in (0..self.len()).step_by(4 * BATCH_SIZE) {
+            let places = from..from + 4 * BATCH_SIZE;
+            self.counters().drop_handed_over(places, change, unreached);
+        }
+    }
+
+    /// Encodes one batch of long-window counters for their successors in `ring`. See [`Counters::replicate`].
+    pub fn replicate(
+        &self,
+        from: usize,
+        owner: &str,
+        ring: &Ring,
+        is_full_sync: bool,
+    ) -> Option<Chunks> {
+        let (mut counters, now) = (self.counters(), self.clock.now());
+        let next = from + 4 * BATCH_SIZE;
+        let successor = |root| ring.successor(owner, root);
+        let is_there = from < counters.len();
+        is_there.then(|| {
+            (
+                counters.replicate(from..next, successor, is_full_sync, now),
+                next,
+            )
+        })
+    }
+
+    /// Merges a chunk from another member.
+    pub fn take_over(&self, chunk: &[u8]) -> Result<(), Malformed> {
+        let now = self.clock.now();
+        self.counters().take_over(chunk, now)
+    }
+
+    /// Snapshots the long-window counters in batches, each with its time.
+    pub fn snapshots(&self) -> impl Iterator<Item = (Micros, Vec<u8>)> {
+        let places = (0..).step_by(4 * BATCH_SIZE);
+        places.map_while(|from| {
+            let (mut counters, now) = (self.counters(), self.clock.now());
+            let is_there = from < counters.len();
+            is_there.then(|| (now, counters.snapshot(from..from + 4 * BATCH_SIZE, now)))
+        })
+    }
+
+    /// Restores a snapshot chunk.
+    pub fn restore(&self, chunk: &[u8], taken_at: Micros) -> Result<(), Malformed> {
+        let now = self.clock.now();
+        self.counters().restore(chunk, taken_at, now)
+    }
+
+    /// Frees the memory of one batch of expired counters.
+    pub fn sweep(&self) {
+        let now = self.clock.now();
+        self.counters().sweep(now);
+    }
+
+    /// How many counters there are.
+    pub fn len(&self) -> usize {
+        self.counters().len()
+    }
+
+    /// Ignores poisoning: no holder can panic halfway through a change.
+    fn counters(&self) -> MutexGuard<'_, Counters> {
+        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,203 @@
+//! The outbound connection to one peer. Requests and notifications are pipelined, and queued ones share a write.
+
+use std::collections::HashMap;
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{SinkExt, StreamExt};
+use quorate_node::bus::PeerConfig;
+use quorate_node::conn::Conn;
+use quorate_node::write_timeout::WriteTimeout;
+use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Notification, Ring};
+use quorate_rate_limiter_core::{Claim, ClaimResult, DecisionMode};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::timeout;
+use tokio_util::codec::{Framed, LengthDelimitedCodec};
+
+use super::codec;
+
+/// Messages queued per peer. Further requests fail at once.
+const QUEUE_CAPACITY: usize = 4096;
+/// The timeout of a forwarded request. It is short because the caller is waiting; Envoy's default timeout is 20 ms.
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(100);
+/// A connection fails if a write makes no progress for this long.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The delay before reconnecting.
+const RECONNECT_DELAY: Duration = Duration::from_millis(100);
+
+/// The results of a forwarded request. The error is the peer's ring if it rejected the request, or `None` without a response.
+pub type ForwardResult = Result<Vec<ClaimResult>, Option<Ring>>;
+
+/// A handle to the connection to one peer.
+#[derive(Clone, Debug)]
+pub struct PeerConnection {
+    queue: mpsc::Sender<Outbound>,
+    /// Incremented on every connect and disconnect, so it is odd while connected.
+    state: watch::Receiver<u64>,
+}
+
+#[derive(Debug)]
+enum Outbound {
+    Request(PendingRequest),
+    Notification(Bytes),
+}
+
+#[derive(Debug)]
+struct PendingRequest {
+    version: u64,
+    claims: Vec<Claim>,
+    mode: DecisionMode,
+    response: oneshot::Sender<Result<Vec<ClaimResult>, Ring>>,
+}
+
+impl PeerConnection {
+    /// Connects at once, and reconnects after failures until all handles are dropped.
+    pub fn open(config: PeerConfig, to: String) -> Self {
+        let (queue, outbound) = mpsc::channel(QUEUE_CAPACITY);
+        let (opened, state) = watch::channel(0);
+        tokio::spawn(run_connection(config, to, outbound, opened));
+        Self { queue, state }
+    }
+
+    /// Forwards claims to the peer, which owns them under ring `version`.
+    pub async fn request(
+        &self,
+        version: u64,
+        claims: Vec<Claim>,
+        mode: DecisionMode,
+    ) -> ForwardResult {
+        let (answer, answered) = oneshot::channel();
+        let pending = PendingRequest {
+            version,
+            claims,
+            mode,
+            response: answer,
+        };
+        if self.queue.try_send(Outbound::Request(pending)).is_err() {
+            return Err(None);
+        }
+        match timeout(REQUEST_TIMEOUT, answered).await {
+            Ok(Ok(answer)) => answer.map_err(Some),
+            _ => Err(None),
+        }
+    }
+
+    /// Queues a notification. Delivery is not guaranteed.
+    pub fn notify(&self, notification: &Notification) {
+        let _ = self
+            .queue
+            .try_send(Outbound::Notification(notification.encode().into()));
+    }
+
+    /// The generation of the open connection, or of the next one.
+    pub fn generation(&self) -> u64 {
+        *self.state.borrow() | 1
+    }
+
+    /// Waits until that generation has connected, or the connection task has ended.
+    pub async fn opened(&self, generation: u64) {
+        let _ = self.state.clone().wait_for(|it| *it >= generation).await;
+    }
+
+    /// Waits for connection `generation` and sends a notification only on it, so that it arrives after all earlier messages
+    /// or not at all. Returns whether it was queued.
+    pub async fn deliver(&self, generation: u64, notification: &Notification) -> bool {
+        let notification = Bytes::from(notification.encode());
+        let sent = async {
+            self.opened(generation).await;
+            let permit = self.queue.reserve().await.ok()?;
+            let is_open = *self.state.borrow() == generation;
+            is_open.then(|| permit.send(Outbound::Notification(notification)))
+        };
+        matches!(timeout(WRITE_TIMEOUT, sent).await, Ok(Some(())))
+    }
+}
+
+async fn run_connection(
+    config: PeerConfig,
+    to: String,
+    mut queue: mpsc::Receiver<Outbound>,
+    state: watch::Sender<u64>,
+) {
+    loop {
+        let address = format!("{to}{}:{}", config.domain, config.port);
+        // Requests fail at once while there is no connection.
+        let dialled = tokio::select! {
+            dialled = config.dialler.dial(&address) => dialled,
+            () = discard_queued(&mut queue) => return,
+        };
+        let ended = match dialled {
+            Ok(conn) => {
+                let frames = Framed::new(WriteTimeout::new(conn, WRITE_TIMEOUT), codec());
+                state.send_modify(|state| *state += 1);
+                let ended = exchange(frames, &config.cluster, &mut queue).await;
+                state.send_modify(|state| *state += 1);
+                ended
+            }
+            Err(error) => Err(io::Error::other(error)),
+        };
+        match ended {
+            Ok(()) => return,
+            Err(error) => tracing::debug!(to, %error, "a connection between members ended"),
+        }
+        if timeout(RECONNECT_DELAY, discard_queued(&mut queue))
+            .await
+            .is_ok()
+        {
+            return;
+        }
+    }
+}
+
+/// Drops queued messages until all handles are gone.
+async fn discard_queued(queue: &mut mpsc::Receiver<Outbound>) {
+    while queue.recv().await.is_some() {}
+}
+
+/// Sends queued messages and dispatches responses, until all handles are gone or the connection fails.
+async fn exchange(
+    mut frames: Framed<WriteTimeout<Conn>, LengthDelimitedCodec>,
+    cluster: &str,
+    queue: &mut mpsc::Receiver<Outbound>,
+) -> io::Result<()> {
+    frames.send(cluster.as_bytes()).await?;
+    let (mut waiting, mut last) = (HashMap::new(), 0_u64);
+    loop {
+        tokio::select! {
+            first = queue.recv() => {
+                let mut next = Some(match first {
+                    Some(first) => first,
+                    None => return Ok(()),
+                });
+                while let Some(said) = next {
+                    let frame = match said {
+                        Outbound::Notification(notice) => notice,
+                        Outbound::Request(asked) => {
+                            last += 1;
+                            waiting.insert(last, asked.response);
+                            let question = DecideRequest {
+                                number: last,
+                                version: asked.version,
+                                mode: asked.mode,
+                                claims: asked.claims,
+                            };
+                            question.encode().into()
+                        }
+                    };
+                    frames.feed(frame).await?;
+                    next = queue.try_recv().ok();
+                }
+                SinkExt::<Bytes>::flush(&mut frames).await?;
+            }
+            frame = frames.next() => {
+                let frame = frame.ok_or(io::ErrorKind::UnexpectedEof)??;
+                let answer = DecideResponse::decode(&frame).map_err(io::Error::other)?;
+                if let Some(asked) = waiting.remove(&answer.number) {
+                    // The caller may have timed out.
+                    let _ = asked.send(answer.results);
+                }
+            }
+        }
+    }
+}

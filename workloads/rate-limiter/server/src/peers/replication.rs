@@ -1,0 +1,42 @@
+//! Replicates long-window counters to their successors, so that they survive a crash of the owner.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_rate_limiter_core::ring::Ring;
+use tokio::time::sleep;
+
+use super::{Peers, lock};
+
+/// The time between replication passes.
+const REPLICATION_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Replicates periodically, forever.
+pub async fn replicate(peers: Arc<Peers>) {
+    // A new ring has other successors, which need a full sync.
+    let mut synced_version = None;
+    loop {
+        let ring = lock(&peers.ownership).ring().cloned();
+        if let Some(ring) = ring {
+            let is_full_sync = synced_version != Some(ring.version);
+            let is_synced = peers.replicate_once(&ring, is_full_sync).await;
+            synced_version = is_synced.then_some(ring.version);
+        }
+        sleep(REPLICATION_INTERVAL).await;
+    }
+}
+
+impl Peers {
+    /// Sends the changed counters, or all in a full sync. Returns whether every successor was reachable.
+    async fn replicate_once(&self, ring: &Ring, is_full_sync: bool) -> bool {
+        let (own, mut next, mut unreached) = (self.id().name, Some(0), BTreeSet::new());
+        while let Some((chunks, place)) =
+            next.and_then(|at| self.store.replicate(at, &own, ring, is_full_sync))
+        {
+            next = Some(place);
+            self.send_chunks(chunks, &mut unreached).await;
+        }
+        unreached.is_empty()
+    }
+}

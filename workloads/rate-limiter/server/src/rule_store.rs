@@ -1,0 +1,183 @@
+//! The active rules, with hot reload. A rule set is replaced atomically, and only by a newer version once it is in sync with
+//! the cluster. Each request uses the snapshot that was current when it arrived.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+
+use anyhow::Context;
+use quorate_node::watched_file::WatchedFile;
+use quorate_rate_limiter_core::ring::{Command, RULES_V2_LEVEL};
+use quorate_rate_limiter_core::{Rules, Sharing};
+use quorate_wire::rate_limiter::RuleSet;
+
+use crate::metrics::{Metrics, RuleMetrics};
+use crate::rules_record::RulesRecord;
+
+/// Holds the current [`RuleSnapshot`] and the rules from the file.
+pub struct RuleStore {
+    /// The hash key for counter keys. All members of a cluster share it.
+    secret: (u64, u64),
+    metrics: Metrics,
+    current: RwLock<Arc<RuleSnapshot>>,
+    /// The rules in the file, which the Raft group may not have yet.
+    from_file: Mutex<RuleSet>,
+    /// Whether the snapshot came from the group. Until then it is the file's, which lacks the original limits.
+    is_from_group: AtomicBool,
+    problem: Mutex<Option<String>>,
+}
+
+/// One compiled version of the rules.
+pub struct RuleSnapshot {
+    /// Increases with every change.
+    pub version: u64,
+    /// The compiled rules.
+    pub rules: Rules,
+    /// Whether any rule uses gossip.
+    pub has_gossip: bool,
+    /// The decision counters of each rule.
+    pub metrics: RuleMetrics,
+    /// What it was compiled from.
+    record: RulesRecord,
+}
+
+/// Reads the rules file at startup. Without a file there are no rules.
+pub fn open(file: Option<&Path>) -> anyhow::Result<RuleSet> {
+    let Some(file) = file else {
+        return Ok(RuleSet::default());
+    };
+    let text = std::fs::read_to_string(file);
+    let set = text
+        .map_err(|error| error.to_string())
+        .and_then(|text| RuleSet::read(&text));
+    set.map_err(anyhow::Error::msg)
+        .with_context(|| format!("rules-file: {} has no rules", file.display()))
+}
+
+/// Reloads the rules file forever. In a cluster, new rules take effect once the Raft group has stored them.
+pub async fn watch(store: Arc<RuleStore>, mut file: WatchedFile, is_standalone: bool) {
+    loop {
+        let contents = file.next().await;
+        match contents.and_then(|text| RuleSet::read(&text)) {
+            Ok(set) if is_standalone => store.apply(set),
+            Ok(set) => store.stage(set),
+            Err(error) => store.set_problem(&format!("{}: {error}", file.path().display())),
+        }
+    }
+}
+
+/// Ignores poisoning: no holder can panic halfway through a change.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl RuleStore {
+    /// Creates a store with the initial rules.
+    pub fn new(set: RuleSet, secret: (u64, u64), metrics: Metrics) -> Self {
+        let snapshot = compile_snapshot(set.clone().into(), secret, &metrics);
+        Self {
+            secret,
+            metrics,
+            current: RwLock::new(Arc::new(snapshot)),
+            from_file: Mutex::new(set),
+            is_from_group: AtomicBool::new(false),
+            problem: Mutex::default(),
+        }
+    }
+
+    /// The current rules.
+    pub fn snapshot(&self) -> Arc<RuleSnapshot> {
+        let snapshot = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(&snapshot)
+    }
+
+    /// Standalone mode: activates these rules if they are newer than the current ones.
+    pub fn apply(&self, set: RuleSet) {
+        self.set_problem("");
+        let before = self.snapshot();
+        if set.version > before.version {
+            self.install(before.record.edited(set));
+        }
+    }
+
+    fn install(&self, record: RulesRecord) {
+        let before = self.snapshot();
+        if record == before.record {
+            return;
+        }
+        let next = compile_snapshot(record, self.secret, &self.metrics);
+        let is_gone = |name: &&str| next.rules.names().all(|other| other != *name);
+        self.metrics.forget(before.rules.names().filter(is_gone));
+        tracing::info!(
+            version = next.version,
+            rules = next.rules.len(),
+            "rules updated"
+        );
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
+    }
+
+    /// Cluster mode: stores the file's rules, to be proposed to the Raft group.
+    pub fn stage(&self, set: RuleSet) {
+        self.set_problem("");
+        *lock(&self.from_file) = set;
+    }
+
+    /// Installs the group's rules. Returns the command to propose if the file has newer ones that the group's feature `level`
+    /// permits.
+    pub fn sync_with_group(&self, agreed: Option<(u64, &[u8])>, level: u32) -> Option<Command> {
+        if let Some((version, text)) = agreed
+            && (version > self.snapshot().version || !self.is_from_group.load(Ordering::Relaxed))
+        {
+            match RulesRecord::decode(version, text) {
+                Ok(record) => {
+                    self.set_problem("");
+                    self.install(record);
+                    self.is_from_group.store(true, Ordering::Relaxed);
+                }
+                Err(error) => self.set_problem(&format!("the cluster's stored rules: {error}")),
+            }
+        }
+        let given = lock(&self.from_file);
+        if agreed.is_some_and(|(version, _)| version >= given.version) {
+            return None;
+        }
+        let current = &self.snapshot().record;
+        // `level` may lag behind the stored record.
+        if level >= RULES_V2_LEVEL || agreed.is_some() && current.is_v2() {
+            return Some(current.edited(given.clone()).command());
+        }
+        // Older members may still run. They derive keys from the current limit, and cannot record an overdraft.
+        let record = RulesRecord::from(given.clone());
+        (!record.is_v2()).then(|| record.command())
+    }
+
+    /// Why the latest rules could not be loaded, if so.
+    pub fn problem(&self) -> Option<String> {
+        lock(&self.problem).clone()
+    }
+
+    /// Sets the problem and logs it once. An empty `fault` clears it.
+    fn set_problem(&self, fault: &str) {
+        let problem = (!fault.is_empty()).then(|| {
+            format!("new rules cannot be read, so the previous ones stay in effect: {fault}")
+        });
+        let mut known = lock(&self.problem);
+        if *known != problem {
+            if let Some(problem) = &problem {
+                tracing::warn!("{problem}");
+            }
+            *known = problem;
+        }
+    }
+}
+
+fn compile_snapshot(record: RulesRecord, secret: (u64, u64), metrics: &Metrics) -> RuleSnapshot {
+    let rules = record.compile();
+    RuleSnapshot {
+        version: record.version,
+        has_gossip: rules.iter().any(|rule| rule.sharing == Sharing::Gossip),
+        metrics: metrics.for_rules(&rules),
+        rules: Rules::new(rules, secret),
+        record,
+    }
+}

@@ -1,0 +1,127 @@
+//! The member's status and readiness, for `/status` and `/readyz`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use quorate_group::GroupVitals;
+use quorate_node::health::StatusSource;
+use quorate_node::member_info::MemberInfo;
+use quorate_wire::rate_limiter::BAD_RULES;
+use quorate_wire::{MemberProblem, MemberState, MemberStatus, SummaryPair};
+use tokio_util::sync::CancellationToken;
+
+use crate::limiter::Limiter;
+use crate::peers::Peers;
+
+/// The member as the health listener sees it.
+pub struct StatusReporter {
+    info: MemberInfo,
+    /// Random per process, since the counters in memory end with the process.
+    incarnation: String,
+    limiter: Arc<Limiter>,
+    cluster: Option<ClusterStatus>,
+    is_open: AtomicBool,
+    stop: CancellationToken,
+}
+
+/// The sources of status in cluster mode.
+pub struct ClusterStatus {
+    /// The status of the metadata group.
+    pub group: GroupVitals,
+    /// Whether this member is a voter. A non-voter's group stays empty.
+    pub is_voter: bool,
+    /// The state of counter ownership.
+    pub peers: Arc<Peers>,
+}
+
+impl StatusReporter {
+    /// Creates the reporter of a member that is not serving yet.
+    pub fn new(
+        info: MemberInfo,
+        limiter: Arc<Limiter>,
+        cluster: Option<ClusterStatus>,
+        stop: CancellationToken,
+    ) -> Self {
+        Self {
+            info,
+            incarnation: format!("{:016x}", fastrand::u64(1..)),
+            limiter,
+            cluster,
+            is_open: AtomicBool::new(false),
+            stop,
+        }
+    }
+
+    /// Records that the client listeners are open.
+    pub fn opened(&self) {
+        self.is_open.store(true, Ordering::Relaxed);
+    }
+}
+
+impl StatusSource for StatusReporter {
+    fn status(&self) -> MemberStatus {
+        // The operator needs to know whether the Raft group can count on this member; the kubelet, whether it can serve.
+        let is_counted_on = self.cluster.iter().all(|it| it.group_readiness().is_ok());
+        let ready = is_counted_on && self.readiness().is_ok();
+        let own = self.limiter.status();
+        let mut status = match &self.cluster {
+            Some(cluster) => cluster.group.status(),
+            None => self.info.status(self.incarnation.clone(), ready),
+        };
+        let problem = self.limiter.problem().map(|message| MemberProblem {
+            code: BAD_RULES.to_owned(),
+            message,
+        });
+        status.problems.extend(problem);
+        MemberStatus {
+            ready,
+            summary: vec![
+                SummaryPair::steady("rules", own.rules),
+                SummaryPair::moving("allowed", own.allowed),
+                SummaryPair::moving("refused", own.refused),
+                SummaryPair::moving("counters", own.counters),
+            ],
+            own: serde_json::to_value(&own).ok(),
+            ..status
+        }
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        if self.stop.is_cancelled() {
+            return Err("the member is stopping".into());
+        }
+        self.cluster
+            .as_ref()
+            .map_or(Ok(()), ClusterStatus::readiness)?;
+        match self.is_open.load(Ordering::Relaxed) {
+            true => Ok(()),
+            false => Err("the member does not listen to clients yet".into()),
+        }
+    }
+}
+
+impl ClusterStatus {
+    fn group_readiness(&self) -> Result<(), String> {
+        match self.is_voter {
+            true => self.group.readiness(),
+            false => Ok(()),
+        }
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        // Stay ready without a Raft leader. Otherwise the Service would have no endpoints left to apply `onPartition`.
+        let is_leaderless = {
+            let groups = self.group.groups.borrow();
+            let group = groups.group(self.group.group);
+            groups.state == MemberState::Running && group.is_some_and(|it| it.leader.is_none())
+        };
+        if is_leaderless && self.peers.has_joined() {
+            return Ok(());
+        }
+        self.group_readiness()?;
+        match self.peers.has_joined() {
+            true => Ok(()),
+            false => Err("the member has not taken over its counters yet".into()),
+        }
+    }
+}
