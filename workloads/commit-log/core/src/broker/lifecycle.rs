@@ -160,6 +160,13 @@ impl Broker {
         })
     }
 
+    /// This broker's count of the partitions that no live broker holds.
+    pub fn partitions_without_live_replica(&self) -> usize {
+        self.lifecycle
+            .metadata
+            .partitions_without_live_replica(self.settings.broker)
+    }
+
     /// The partitions with a replica here that have no leader although this broker is live, by topic and index. Those in
     /// [`Broker::offline_replicas`] are left out.
     pub fn leaderless(&self) -> Vec<(&str, i32)> {

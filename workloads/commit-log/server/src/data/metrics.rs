@@ -115,7 +115,7 @@ impl Metrics {
             )?,
             offline: gauge(
                 "quorate_commit_log_offline_partitions",
-                "Local partitions that are offline: corrupt, failed or without a leader",
+                "Offline partitions: corrupt, failed or without a leader. The lowest live broker adds those with no live replica",
             )?,
             under_replicated: gauge(
                 "quorate_commit_log_lagging_partitions",
@@ -142,7 +142,8 @@ impl Metrics {
     /// Sets the gauges from a report.
     pub fn publish(&self, report: &Report) {
         self.partitions.set(report.partitions as i64);
-        self.offline.set(report.offline.len() as i64);
+        self.offline
+            .set((report.offline.len() + report.without_live_replica) as i64);
         self.under_replicated.set(report.under_replicated as i64);
         self.unassigned.set(report.unassigned as i64);
         self.clients.set(report.clients as i64);

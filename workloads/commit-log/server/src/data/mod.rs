@@ -101,6 +101,8 @@ pub struct Report {
     pub first_unassigned: Option<String>,
     /// One message per offline or leaderless partition.
     pub offline: Vec<String>,
+    /// Partitions with no live replica. They count in the metric only: every restart of a sole replica's broker causes some.
+    pub without_live_replica: usize,
 }
 
 /// The running data thread.

@@ -281,6 +281,7 @@ impl Shard {
             unassigned,
             first_unassigned,
             offline: faults.chain(leaderless).collect(),
+            without_live_replica: self.broker.partitions_without_live_replica(),
         };
         self.metrics.publish(&report);
         report

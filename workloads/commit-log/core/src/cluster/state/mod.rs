@@ -89,6 +89,18 @@ impl ClusterMetadata {
         member.is_some_and(|member| !member.is_fenced)
     }
 
+    /// The number of partitions whose replicas are all on fenced brokers, as `broker` reports it. Only the lowest live broker
+    /// reports them, so that a sum over brokers counts each once.
+    pub fn partitions_without_live_replica(&self, broker: i32) -> usize {
+        if self.brokers.keys().find(|id| self.is_live(**id)) != Some(&broker) {
+            return 0;
+        }
+        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
+        partitions
+            .filter(|partition| !partition.replicas.iter().any(|id| self.is_live(*id)))
+            .count()
+    }
+
     /// The topic of this id.
     pub fn topic(&self, id: u128) -> Option<(&String, &Topic)> {
         self.topics.iter().find(|(_, topic)| topic.id == id)

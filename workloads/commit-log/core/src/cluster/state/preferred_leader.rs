@@ -67,7 +67,14 @@ mod tests {
 
         let unclean = Command::ElectUnclean(Elect { topic: 8, index: 0 });
         assert_eq!(unclean.level(), 4);
+        let offline = |state: &super::ClusterMetadata| -> usize {
+            (0..3)
+                .map(|id| state.partitions_without_live_replica(id))
+                .sum()
+        };
+        assert_eq!(offline(&state), 0);
         state.apply(Command::Fence(BrokerSession { broker, session: 2 }));
+        assert_eq!(offline(&state), 1);
         assert_eq!(
             state.apply(unclean).error,
             ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE
