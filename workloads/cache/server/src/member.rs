@@ -18,7 +18,7 @@ use quorate_node::live_file::LiveFile;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::{self, Tls};
-use quorate_node::{listen, metrics, password, telemetry};
+use quorate_node::{listen, metrics, password, telemetry, zone};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -50,9 +50,10 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 const ADMIN_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Runs the member until it is told to stop.
-pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
+pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("signals cannot be listened to")?;
+    settings.zone = zone::resolve(&settings.zone, settings.zone_file.as_deref(), &stop).await?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let clients = open(&settings, "client", settings.client_port).await?;
     let of_http = open(&settings, "http", settings.http_port).await?;

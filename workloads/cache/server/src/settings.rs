@@ -26,9 +26,15 @@ pub struct MemberSettings {
     /// Own IP address: listeners bind to it
     #[arg(long)]
     pub bind_address: IpAddr,
+    /// Whether the client and health ports listen on all addresses, including loopback
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub bind_all: bool,
     /// Zone of the member; empty where nobody says
     #[arg(long, default_value = "")]
     pub zone: String,
+    /// File with the zone, or `-` for none, read if --zone is empty; the start waits up to 15 s while the file is empty
+    #[arg(long)]
+    pub zone_file: Option<PathBuf>,
     /// Port for clients, who speak Redis' protocol
     #[arg(long, default_value_t = 6379)]
     pub client_port: u16,
@@ -163,7 +169,8 @@ impl From<Policy> for Eviction {
 impl MemberSettings {
     /// Where a listener binds.
     pub fn listen(&self, port: u16) -> SocketAddr {
-        SocketAddr::new(self.bind_address, port)
+        let is_public = [self.client_port, self.http_port, self.health_port].contains(&port);
+        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
     }
 
     /// Who may call a listener of HTTP: without TLS by the member's own names, which no web page has.

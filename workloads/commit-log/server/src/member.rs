@@ -19,7 +19,7 @@ use quorate_node::http::callers::Callers;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::Tls;
-use quorate_node::{listen, metrics, telemetry, tls};
+use quorate_node::{listen, metrics, telemetry, tls, zone};
 use quorate_store::{Disk, RealFs};
 use tokio::net::TcpListener;
 
@@ -46,9 +46,10 @@ const HELD: usize = 4;
 const LEAST_HELD: usize = 64 << 20;
 
 /// Runs the member until it is told to stop.
-pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
+pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("signals cannot be listened to")?;
+    settings.zone = zone::resolve(&settings.zone, settings.zone_file.as_deref(), &stop).await?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let clients = open(&settings, "client", settings.client_port).await?;
     let of_http = open(&settings, "http", settings.http_port).await?;

@@ -34,12 +34,18 @@ pub struct MemberSettings {
     /// Own IP address: listeners bind to it
     #[arg(long)]
     pub bind_address: IpAddr,
+    /// Whether the client and health ports listen on all addresses, including loopback
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub bind_all: bool,
     /// Name by which clients reach this member; without it the own IP address
     #[arg(long)]
     pub advertised_host: Option<String>,
     /// Zone of the member; empty where nobody says
     #[arg(long, default_value = "")]
     pub zone: String,
+    /// File with the zone, or `-` for none, read if --zone is empty; the start waits up to 15 s while the file is empty
+    #[arg(long)]
+    pub zone_file: Option<PathBuf>,
     /// Brokers that the cluster has at least: 1, or 3 of several; topics have that many replicas
     #[arg(long, default_value_t = 1)]
     pub brokers: u16,
@@ -117,7 +123,8 @@ pub struct MemberSettings {
 impl MemberSettings {
     /// Where a listener binds.
     pub fn listen(&self, port: u16) -> SocketAddr {
-        SocketAddr::new(self.bind_address, port)
+        let is_public = [self.client_port, self.http_port, self.health_port].contains(&port);
+        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
     }
 
     /// Requests under way have so long to end.

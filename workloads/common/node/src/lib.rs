@@ -26,3 +26,4 @@ pub mod telemetry;
 pub mod tls;
 pub mod trace;
 mod unreadable;
+pub mod zone;

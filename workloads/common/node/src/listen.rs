@@ -1,7 +1,7 @@
 //! Opening a listener, with messages that say what to do.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use tokio::net::TcpListener;
 
@@ -15,6 +15,15 @@ pub struct BindError {
     address: SocketAddr,
     why: String,
     source: io::Error,
+}
+
+/// The address for a listener: `own`, or with `bind_all` the wildcard address of its family, which includes loopback.
+pub fn address(own: IpAddr, port: u16, bind_all: bool) -> SocketAddr {
+    match own {
+        IpAddr::V4(_) if bind_all => (Ipv4Addr::UNSPECIFIED, port).into(),
+        IpAddr::V6(_) if bind_all => (Ipv6Addr::UNSPECIFIED, port).into(),
+        _ => (own, port).into(),
+    }
 }
 
 /// Opens a listener. `port_field` and `address_field` are the settings (field names) that it comes from.
@@ -53,6 +62,19 @@ pub async fn bind(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bind_all_uses_the_wildcard_address_of_the_same_family() {
+        for (own, bind_all, expected) in [
+            ("10.0.0.1", false, "10.0.0.1:7070"),
+            ("10.0.0.1", true, "0.0.0.0:7070"),
+            ("fd00::1", false, "[fd00::1]:7070"),
+            ("fd00::1", true, "[::]:7070"),
+        ] {
+            let bound = address(own.parse().unwrap(), 7070, bind_all);
+            assert_eq!(bound.to_string(), expected);
+        }
+    }
 
     #[tokio::test]
     async fn a_port_in_use_is_told_with_the_way_out() {

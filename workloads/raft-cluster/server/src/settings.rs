@@ -28,6 +28,9 @@ pub struct MemberSettings {
     /// Own IP address: listeners bind to it and connections to peers leave from it
     #[arg(long)]
     pub bind_address: IpAddr,
+    /// Whether the client and health ports listen on all addresses, including loopback
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub bind_all: bool,
     /// DNS name and port at which the peers reach this member, as name-0.name-peers.default.svc:7071
     #[arg(long)]
     pub peer_address: String,
@@ -127,7 +130,8 @@ pub struct MemberSettings {
 impl MemberSettings {
     /// Where a listener binds.
     pub fn listen(&self, port: u16) -> SocketAddr {
-        SocketAddr::new(self.bind_address, port)
+        let is_public = [self.client_port, self.health_port].contains(&port);
+        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
     }
 
     /// Bytes of commands that may wait: the largest body that is let in becomes a command that is let in.

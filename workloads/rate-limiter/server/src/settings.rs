@@ -23,6 +23,9 @@ pub struct MemberSettings {
     /// Own IP address: listeners bind to it
     #[arg(long)]
     pub bind_address: IpAddr,
+    /// Whether the client and health ports listen on all addresses, including loopback
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub bind_all: bool,
     /// Port for Envoy (gRPC) and for plain HTTP
     #[arg(long, default_value_t = 8081)]
     pub client_port: u16,
@@ -108,7 +111,8 @@ pub enum Mode {
 impl MemberSettings {
     /// Where a listener binds.
     pub fn listen(&self, port: u16) -> SocketAddr {
-        SocketAddr::new(self.bind_address, port)
+        let is_public = [self.client_port, self.redis_port, self.health_port].contains(&port);
+        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
     }
 
     /// Requests under way have so long to end.

@@ -82,8 +82,8 @@ impl Chosen {
         Ok(())
     }
 
-    /// Whether this one is meant; clients come to `address`.
-    pub fn means(&self, client: &Client, address: SocketAddr) -> bool {
+    /// Whether this one is meant.
+    pub fn means(&self, client: &Client) -> bool {
         let is = |wanted: &Option<String>, own: SocketAddr| {
             let wanted = wanted.as_ref();
             wanted.is_none_or(|wanted| *wanted == own.to_string())
@@ -93,7 +93,7 @@ impl Chosen {
             && !self.is_other_type
             && self.spares != Some(client.id)
             && is(&self.from, client.from)
-            && is(&self.to, address)
+            && is(&self.to, client.to)
     }
 }
 

@@ -16,6 +16,8 @@ use tokio::sync::Notify;
 pub struct Client {
     pub id: u64,
     pub from: SocketAddr,
+    /// The local address of the connection. The listener may be on a wildcard address.
+    pub to: SocketAddr,
     pub since: Millis,
     /// When it was answered last.
     pub seen: Cell<Millis>,
@@ -44,10 +46,11 @@ pub enum Patience {
 }
 
 impl Client {
-    fn new(id: u64, from: SocketAddr, now: Millis, ends: bool) -> Self {
+    fn new(id: u64, from: SocketAddr, to: SocketAddr, now: Millis, ends: bool) -> Self {
         Self {
             id,
             from,
+            to,
             since: now,
             seen: Cell::new(now),
             wrote: Cell::default(),
@@ -60,7 +63,8 @@ impl Client {
 
     /// One without a connection, whom nobody is shown.
     pub fn beside(now: Millis) -> Self {
-        Self::new(0, ([0, 0, 0, 0], 0).into(), now, false)
+        let nowhere = ([0, 0, 0, 0], 0).into();
+        Self::new(0, nowhere, nowhere, now, false)
     }
 
     /// Ends its connection when what it has sent is answered.
@@ -101,13 +105,14 @@ impl Client {
     }
 
     /// As `CLIENT LIST` shows it; `session` is its own.
-    pub fn line(&self, session: &Session, address: SocketAddr, now: Millis) -> String {
+    pub fn line(&self, session: &Session, now: Millis) -> String {
         let seconds = |since: Millis| now.saturating_sub(since) / 1000;
         let [library, version] = session.library.each_ref();
         format!(
-            "id={} addr={} laddr={address} name={} age={} idle={} flags=N db={} user=default resp={} lib-name={} lib-ver={}",
+            "id={} addr={} laddr={} name={} age={} idle={} flags=N db={} user=default resp={} lib-name={} lib-ver={}",
             self.id,
             self.from,
+            self.to,
             String::from_utf8_lossy(&session.name),
             seconds(self.since),
             seconds(self.seen.get()),
@@ -137,9 +142,9 @@ impl Clients {
         self.by_id.len()
     }
 
-    pub fn add(&mut self, from: SocketAddr, now: Millis) -> Rc<Client> {
+    pub fn add(&mut self, from: SocketAddr, to: SocketAddr, now: Millis) -> Rc<Client> {
         self.last += 1;
-        let client = Rc::new(Client::new(self.last, from, now, self.gone.is_some()));
+        let client = Rc::new(Client::new(self.last, from, to, now, self.gone.is_some()));
         self.by_id.insert(self.last, Rc::clone(&client));
         client
     }
@@ -177,18 +182,12 @@ impl Clients {
     }
 
     /// Those that are meant as `CLIENT LIST` shows them; `own` is the session of who asks.
-    pub fn lines(
-        &self,
-        is_meant: impl Fn(&Client) -> bool,
-        own: &Session,
-        address: SocketAddr,
-        now: Millis,
-    ) -> String {
+    pub fn lines(&self, is_meant: impl Fn(&Client) -> bool, own: &Session, now: Millis) -> String {
         let meant = self.iter().filter(|client| is_meant(client));
         meant.fold(String::new(), |mut lines, client| {
             let line = match client.session.try_borrow() {
-                Ok(session) => client.line(&session, address, now),
-                Err(_) => client.line(own, address, now),
+                Ok(session) => client.line(&session, now),
+                Err(_) => client.line(own, now),
             };
             let _ = writeln!(lines, "{line}");
             lines

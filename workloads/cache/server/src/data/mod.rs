@@ -229,7 +229,8 @@ async fn connection(
     let _ = stream.set_nodelay(true);
     let _ = set_socket_keepalive(&stream, true);
     let _ = set_tcp_keepidle(&stream, KEEPALIVE);
-    let client = shard.borrow_mut().clients.add(from, now());
+    let to = stream.local_addr().unwrap_or(shard.borrow().address);
+    let client = shard.borrow_mut().clients.add(from, to, now());
     let mut conn = match Conn::accept(stream, tls.as_ref(), Demand::Nothing).await {
         Ok(conn) => conn,
         Err(error) => {

@@ -71,19 +71,18 @@ fn of_clients(
     args: Args<'_>,
     now: Millis,
 ) {
-    let address = shard.address;
     let subcommand = args.get(1).unwrap_or_default().to_ascii_lowercase();
     match subcommand.as_slice() {
         b"list" => match Chosen::listed(args) {
             Ok(chosen) => {
-                let is_meant = |client: &Client| chosen.means(client, address);
-                let lines = shard.clients.lines(is_meant, session, address, now);
+                let is_meant = |client: &Client| chosen.means(client);
+                let lines = shard.clients.lines(is_meant, session, now);
                 shard.reply(session).verbatim(&lines);
             }
             Err(refusal) => shard.reply(session).error(refusal),
         },
         b"info" => {
-            let line = client.line(session, address, now) + "\n";
+            let line = client.line(session, now) + "\n";
             shard.reply(session).verbatim(&line);
         }
         b"kill" => kill(shard, session, args),
@@ -139,7 +138,7 @@ fn kill(shard: &mut Shard, session: &Session, args: Args<'_>) {
         Err(refusal) => return shard.reply(session).error(refusal),
     };
     let all = shard.clients.iter();
-    let meant = all.filter(|client| chosen.means(client, shard.address));
+    let meant = all.filter(|client| chosen.means(client));
     let killed = meant.map(Client::end).count();
     match (is_old, killed) {
         (true, 0) => shard.reply(session).error("ERR No such client"),

@@ -1,0 +1,79 @@
+//! The member's zone, from a setting or from a file that may be filled only after the process has started.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+/// The wait is bounded so that a member also starts while the operator, which supplies the zone, is down.
+const TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// File content for "there is no zone". An empty file means "not known yet".
+const NO_ZONE: &str = "-";
+
+/// Returns `zone` if it is set, and otherwise the content of `file`. The result is empty if there is no zone.
+pub async fn resolve(
+    zone: &str,
+    file: Option<&Path>,
+    stop: &CancellationToken,
+) -> anyhow::Result<String> {
+    let Some(file) = file.filter(|_| zone.is_empty()) else {
+        return Ok(zone.to_owned());
+    };
+    let zone = stop.run_until_cancelled(wait_for(file, TIMEOUT)).await;
+    Ok(zone.transpose()?.unwrap_or_default())
+}
+
+async fn wait_for(file: &Path, timeout: Duration) -> anyhow::Result<String> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        let content = tokio::fs::read_to_string(file).await;
+        let content = content.with_context(|| {
+            let file = file.display();
+            format!("zone-file: cannot read {file}; correct the path, or set --zone instead")
+        })?;
+        match content.trim() {
+            "" if Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+            "" => {
+                tracing::warn!(
+                    file = %file.display(),
+                    "the zone file is still empty: starting without a zone; check that the operator runs, then restart this member"
+                );
+                return Ok(String::new());
+            }
+            NO_ZONE => return Ok(String::new()),
+            zone => {
+                tracing::info!(zone, "read the zone file");
+                return Ok(zone.to_owned());
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_setting_wins_and_an_empty_file_is_waited_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, stop) = (folder.path().join("zone"), CancellationToken::new());
+        assert_eq!(resolve("a", Some(&file), &stop).await.unwrap(), "a");
+        assert_eq!(resolve("", None, &stop).await.unwrap(), "");
+        let missing = resolve("", Some(&file), &stop).await.unwrap_err();
+        assert!(missing.to_string().starts_with("zone-file: cannot read"));
+
+        std::fs::write(&file, "").unwrap();
+        assert_eq!(wait_for(&file, POLL_INTERVAL).await.unwrap(), "");
+        let (zone, ()) = tokio::join!(resolve("", Some(&file), &stop), async {
+            sleep(2 * POLL_INTERVAL).await;
+            std::fs::write(&file, "b\n").unwrap();
+        });
+        assert_eq!(zone.unwrap(), "b");
+
+        std::fs::write(&file, NO_ZONE).unwrap();
+        assert_eq!(resolve("", Some(&file), &stop).await.unwrap(), "");
+    }
+}
