@@ -54,6 +54,7 @@ pub async fn reconcile<H: Host>(
     key: &Key,
     memory: &mut Memory,
 ) -> Result<Round, Failure> {
+    memory.unsettle();
     let Some(mut seen) = host.observe(kind, key).await? else {
         return Ok(Round::Gone);
     };
@@ -63,7 +64,9 @@ pub async fn reconcile<H: Host>(
         Ok(desired) => desired,
         Err(rejected) => return reject(host, kind, memory, &seen, rejected).await,
     };
-    let decision = desired.decide(&seen.observed, host.now());
+    let now = host.now();
+    let decision = desired.decide(&seen.observed, now);
+    let schedule = memory.schedule(&*desired, &seen.observed, &decision, kind.volatile(), now);
 
     let mut lasting: Vec<_> = decision.refusals.iter().map(Refused::event).collect();
     tell(host, memory, &decision.events).await;
@@ -75,7 +78,8 @@ pub async fn reconcile<H: Host>(
         // It is tried again, and told again when it is something else.
         lasting.extend(decision.events.iter().cloned().chain(refused));
     }
-    if let Err(failure) = watch(host, memory, &*desired, &decision).await {
+    let rules = watch(host, memory, &*desired, &decision).await;
+    if let Err(failure) = &rules {
         let refused: Vec<_> = failure.event().into_iter().collect();
         tell(host, memory, &refused).await;
         lasting.extend(refused);
@@ -89,10 +93,13 @@ pub async fn reconcile<H: Host>(
     let rollout = status.common().rollout.as_ref();
     let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
     let asks = progress.is_some_and(|progress| progress.phase.asks());
-    report(host, memory, &seen.resource, &*status, kind.volatile()).await?;
+    let is_current = report(host, memory, &seen.resource, &*status, kind.volatile()).await?;
     done?;
+    if schedule.is_settled && rules.is_ok() {
+        memory.settle(is_current, now);
+    }
     Ok(Round::Done {
-        requeue_after: decision.requeue_after,
+        requeue_after: schedule.requeue_after,
         actions: decision
             .actions
             .iter()
@@ -161,19 +168,21 @@ fn blame(status: &mut Status, resource: &Value, failure: &Failure, now: Timestam
     }
 }
 
+/// Writes the status if that is due. Returns whether the stored status was current already.
 async fn report<H: Host>(
     host: &mut H,
     memory: &mut Memory,
     resource: &Value,
     status: &dyn AnyStatus,
     volatile: &[&str],
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     let status = status.json();
+    let is_current = resource["status"] == status;
     if memory.worth_writing(resource, &status, volatile, host.now()) {
         let version = host.write_status(status).await?;
         memory.status_written(version, host.now());
     }
-    Ok(())
+    Ok(is_current)
 }
 
 /// Where nothing is to be applied, what was observed stands for it: a paused resource still reports.
@@ -216,7 +225,8 @@ async fn watch<H: Host>(
     if memory.is_watched(generation, host.now()) {
         return Ok(());
     }
-    host.apply(desired.slo().object(form)).await?;
+    let slo = desired.slo().with_options(host.rule_options());
+    host.apply(slo.object(form)).await?;
     memory.watched(generation, host.now());
     Ok(())
 }
@@ -243,11 +253,13 @@ async fn reject<H: Host>(
     };
     tell(host, memory, std::slice::from_ref(&event)).await;
     memory.lasts(vec![event]);
+    let mut is_current = true;
     if let Rejected::Invalid(faults) = rejected
         && let Some(status) = kind.invalid(&seen.resource, &faults, &seen.observed, host.now())
     {
-        report(host, memory, &seen.resource, &*status, kind.volatile()).await?;
+        is_current = report(host, memory, &seen.resource, &*status, kind.volatile()).await?;
     }
+    memory.settle(is_current, host.now());
     Ok(Round::Rejected(words))
 }
 
@@ -267,9 +279,11 @@ mod tests {
 
     use super::*;
 
-    /// A kind of which a pod is always to be deleted.
+    /// A kind that waits until a given time, and from then on always deletes a pod.
     #[derive(Clone, Default)]
-    struct Deletes(ObjectMeta);
+    struct Deletes(ObjectMeta, Timestamp);
+
+    const BUSY: Duration = Duration::from_millis(500);
 
     impl AnyKind for Deletes {
         fn names(&self) -> &Names {
@@ -350,22 +364,25 @@ mod tests {
             &self.0
         }
 
-        fn decide(&self, _: &Observed, _: Timestamp) -> Decision<Box<dyn AnyStatus>> {
+        fn decide(&self, _: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
+            let is_due = now >= self.1;
+            let action = Action::DeletePod {
+                name: "a-0".into(),
+                uid: "p".into(),
+            };
+            let event = Event {
+                warning: false,
+                reason: "Repairing",
+                message: String::new(),
+            };
             Decision {
                 stage: None,
-                actions: vec![Action::DeletePod {
-                    name: "a-0".into(),
-                    uid: "p".into(),
-                }],
+                actions: Vec::from_iter(is_due.then_some(action)),
                 analysis: None,
                 refusals: Vec::new(),
-                events: vec![Event {
-                    warning: false,
-                    reason: "Repairing",
-                    message: String::new(),
-                }],
+                events: Vec::from_iter(is_due.then_some(event)),
                 status: Box::new(Status::default()),
-                requeue_after: Duration::ZERO,
+                requeue_after: BUSY,
             }
         }
 
@@ -388,6 +405,41 @@ mod tests {
     struct Notes {
         done: Vec<&'static str>,
         comes_to: Result<(), Failure>,
+        now: Timestamp,
+        observed: Observed,
+    }
+
+    impl Notes {
+        fn new() -> Self {
+            Self {
+                done: Vec::new(),
+                comes_to: Ok(()),
+                now: Timestamp::UNIX_EPOCH,
+                observed: Observed::default(),
+            }
+        }
+
+        fn reconcile(&mut self, kind: &Deletes, memory: &mut Memory) -> Result<Round, Failure> {
+            let key = Key {
+                namespace: String::new(),
+                name: String::new(),
+            };
+            let polled = pin!(reconcile(self, kind, &key, memory))
+                .poll(&mut Context::from_waker(Waker::noop()));
+            match polled {
+                Poll::Ready(round) => round,
+                Poll::Pending => panic!("this host never waits"),
+            }
+        }
+
+        /// Reconciles once, and advances the clock by the requeue delay, which it returns.
+        fn step(&mut self, kind: &Deletes, memory: &mut Memory) -> Duration {
+            let Ok(Round::Done { requeue_after, .. }) = self.reconcile(kind, memory) else {
+                panic!("the reconcile failed");
+            };
+            self.now += requeue_after;
+            requeue_after
+        }
     }
 
     impl Host for Notes {
@@ -396,17 +448,18 @@ mod tests {
                 cluster_domain: String::new(),
                 default_image: String::new(),
                 operator_namespace: None,
+                platform: quorate_plan::Platform::Kubernetes,
             }
         }
 
         fn now(&self) -> Timestamp {
-            Timestamp::UNIX_EPOCH
+            self.now
         }
 
         async fn observe(&mut self, _: &dyn AnyKind, _: &Key) -> Result<Option<Snapshot>, Failure> {
             Ok(Some(Snapshot {
-                resource: json!({}),
-                observed: Observed::default(),
+                resource: json!({ "status": Status::default().json() }),
+                observed: self.observed.clone(),
             }))
         }
 
@@ -433,10 +486,7 @@ mod tests {
     fn an_act_is_told_before_it_is_done_and_once_until_it_is() {
         let refuses = || Err(Failure::Refused("no".into()));
         let passes = || Err(Failure::Conflict("pod a-0".into()));
-        let mut host = Notes {
-            done: Vec::new(),
-            comes_to: Ok(()),
-        };
+        let mut host = Notes::new();
         let mut memory = Memory::default();
         for (comes_to, done) in [
             (refuses(), &["Repairing", "DeletePod", "MemberRefused"][..]),
@@ -448,15 +498,54 @@ mod tests {
         ] {
             host.comes_to = comes_to;
             host.done.clear();
-            let key = Key {
-                namespace: String::new(),
-                name: String::new(),
-            };
-            let kind = Deletes::default();
-            let polled = pin!(reconcile(&mut host, &kind, &key, &mut memory))
-                .poll(&mut Context::from_waker(Waker::noop()));
-            assert!(matches!(polled, Poll::Ready(_)), "its host never waits");
+            let _ = host.reconcile(&Deletes::default(), &mut memory);
             assert_eq!(host.done, done);
+        }
+    }
+
+    fn due_at(second: i64) -> Deletes {
+        Deletes(ObjectMeta::default(), Timestamp::from_second(second).unwrap())
+    }
+
+    #[test]
+    fn a_stuck_resource_backs_off_until_an_object_changes() {
+        let (kind, mut host, mut memory) = (due_at(86_400), Notes::new(), Memory::with_backoff());
+        let delays: Vec<_> = (0..20).map(|_| host.step(&kind, &mut memory)).collect();
+        assert_eq!(delays[..5], [BUSY; 5], "a short wait is not prolonged");
+        assert_eq!(delays[19], Duration::from_secs(5));
+        assert!(memory.is_settled(host.now + Duration::from_mins(4)));
+        assert!(!memory.is_settled(host.now + Duration::from_mins(5)));
+
+        let pod = serde_json::from_value(json!({ "metadata": { "resourceVersion": "2" } }));
+        host.observed.pods.insert("a-0".into(), pod.unwrap());
+        assert_eq!(host.step(&kind, &mut memory), BUSY);
+        assert!(!memory.is_settled(host.now));
+    }
+
+    #[test]
+    fn backoff_does_not_delay_a_timeout() {
+        for second in [5, 30, 61, 1000] {
+            let (kind, mut host, mut memory) = (due_at(second), Notes::new(), Memory::with_backoff());
+            let mut delay = BUSY;
+            while host.now < kind.1 {
+                if memory.is_settled(host.now) {
+                    delay = memory.next_delay(delay, host.now);
+                    host.now += delay;
+                } else {
+                    delay = host.step(&kind, &mut memory);
+                }
+            }
+            assert!(host.now <= kind.1 + BUSY, "{second}: {}", host.now);
+            assert!(!memory.is_settled(host.now), "{second}");
+        }
+    }
+
+    #[test]
+    fn a_reconcile_that_acts_is_never_skipped() {
+        let (kind, mut host, mut memory) = (due_at(0), Notes::new(), Memory::with_backoff());
+        for _ in 0..20 {
+            host.step(&kind, &mut memory);
+            assert!(!memory.is_settled(host.now));
         }
     }
 }

@@ -156,6 +156,7 @@ mod tests {
             cluster_domain: "cluster.local".into(),
             default_image: "member:1".into(),
             operator_namespace: None,
+            platform: quorate_plan::Platform::Kubernetes,
         }
     }
 
@@ -306,8 +307,8 @@ mod tests {
             let (bad, before) = upgraded(kind, &members);
             let (status, mut before) = settled(kind, bad, before);
             before.observed.budget = Some(Budget {
-                left: 0.5,
-                burns: true,
+                left: Some(0.5),
+                burns: Some(true),
             });
             let mut back = resource(kind, &members, 3);
             back["status"] = status;

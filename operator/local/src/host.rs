@@ -43,6 +43,7 @@ pub(crate) fn env() -> Env {
         // rolls its members as a new operator does.
         default_image: concat!("quorate:", env!("CARGO_PKG_VERSION")).to_owned(),
         operator_namespace: None,
+        platform: quorate_plan::Platform::Local,
     }
 }
 
@@ -231,7 +232,7 @@ impl Host for LocalHost {
         kind.migrate(&mut resource, stored);
         let whose = &kind.names().kind;
         let objectives = &self.node.objectives;
-        observed.budget = objectives.lately(|said| budget(whose, &key.namespace, &key.name, said));
+        observed.budget = objectives.read(|results, is_complete| budget(whose, &key.namespace, &key.name, results, is_complete));
         let version = |set: &Option<String>| json!(set);
         self.sets = observed
             .stateful_sets

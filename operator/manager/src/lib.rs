@@ -15,14 +15,17 @@ mod health;
 mod host;
 mod lease;
 mod ledger;
+mod listen;
 pub mod manifests;
 mod members;
 mod metrics;
 mod neighbours;
 mod operator;
+mod platform;
 mod requests;
 mod settings;
 pub mod watched;
+mod zones;
 
 pub use operator::{run, run_with};
 pub use settings::{LogFormat, Settings};

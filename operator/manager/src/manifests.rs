@@ -117,10 +117,18 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
         .iter()
         .map(|plural| format!("{plural}/status"))
         .collect();
+    let finalizers: Vec<String> = plurals
+        .iter()
+        .map(|plural| format!("{plural}/finalizers"))
+        .collect();
     let owned = &["create", "list", "patch", "watch"];
     vec![
         rule("quorate.dev", &plurals, &["list", "watch"]),
         rule("quorate.dev", &statuses, &["patch"]),
+        // The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires it for blockOwnerDeletion.
+        rule("quorate.dev", &finalizers, &["update"]),
+        // They hold the zone of each pod's node.
+        rule("discovery.k8s.io", &["endpointslices"], &["list", "watch"]),
         rule("", &["configmaps", "serviceaccounts", "services"], owned),
         rule(
             "apps",

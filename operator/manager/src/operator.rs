@@ -15,7 +15,6 @@ use kube::runtime::reflector::{ObjectRef, Store};
 use quorate_client::Answers;
 use quorate_engine::{Failure, Key, Memory, Round, reconcile};
 use quorate_plan::{AnyKind, Argo, Registry, kinds};
-use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -35,6 +34,7 @@ use crate::metrics::Metrics;
 use crate::neighbours::Neighbours;
 use crate::requests::Counted;
 use crate::settings::Settings;
+use crate::{listen, platform, zones};
 
 /// What changes at once is looked at once.
 const DEBOUNCE: Duration = Duration::from_millis(50);
@@ -83,7 +83,7 @@ where
         metrics: metrics.clone(),
         alive: looked,
     };
-    let listener = TcpListener::bind(settings.listen)
+    let listener = listen::bind(settings.listen)
         .await
         .with_context(|| format!("--listen {}", settings.listen))?;
     let client = client.with_layer(&Counted(metrics.clone())).build();
@@ -176,6 +176,9 @@ async fn work(
     neighbours: Neighbours,
 ) -> anyhow::Result<()> {
     let namespace = settings.namespace();
+    let Some(platform) = stop.run_until_cancelled(platform::detect(&client)).await else {
+        return Ok(());
+    };
     let (caches, touched) = Caches::keep(&client, namespace, neighbours);
     let around = Arc::new(Surroundings {
         reporter: Reporter {
@@ -186,7 +189,7 @@ async fn work(
         caches,
         members: Status::new()?,
         metrics: metrics.clone(),
-        env: settings.env(),
+        env: settings.env(platform),
         rules_as: neighbours.rules_as,
         argo: Argo::of(
             neighbours.analyses,
@@ -225,6 +228,7 @@ async fn work(
     tokio::select! {
         _ = works => {}
         kept = budgets => return kept,
+        () = zones::annotate_pods(&client, namespace, &around.caches) => bail!("the watch of EndpointSlices ended"),
         () = spread(touched, queues) => bail!("the watches ended"),
         () = drained => tracing::warn!("did not finish in time: going without; the next operator decides anew"),
     }

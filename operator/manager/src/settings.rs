@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use clap::{Parser, ValueEnum};
 use http::Uri;
 use http::uri::InvalidUri;
-use quorate_plan::Env;
+use quorate_plan::{Env, Platform};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -94,7 +94,7 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_CONCURRENCY", value_name = "NUMBER", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub concurrency: u16,
 
-    /// Where /livez, /readyz and /metrics are served
+    /// Where /livez, /readyz and /metrics are served; 0.0.0.0 means all IPv4 and IPv6 addresses
     #[arg(
         long,
         env = "QUORATE_LISTEN",
@@ -169,11 +169,12 @@ impl Settings {
     }
 
     /// What builders must know of the surroundings.
-    pub(crate) fn env(&self) -> Env {
+    pub(crate) fn env(&self, platform: Platform) -> Env {
         Env {
             cluster_domain: self.cluster_domain.clone(),
             default_image: self.default_image.clone(),
             operator_namespace: self.operator_namespace.clone(),
+            platform,
         }
     }
 }

@@ -5,6 +5,7 @@ mod action;
 mod analysis_run;
 mod common;
 mod decision;
+mod defaults;
 mod digest;
 mod foreign;
 mod group;
@@ -31,8 +32,9 @@ pub use common::overrides::forbidden_overrides;
 pub use common::owner::{
     APP, CONFIG_HASH, INSTANCE, OWNER_UID, Owner, co_owner_reference, is_pod_of, owner_reference,
 };
-pub use common::pods::USER;
+pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, ZONE_VOLUME};
 pub use decision::*;
+pub use defaults::{ConditionalDefault, conditional_defaults};
 pub use group::{
     FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, Lead, REMOVED, SET_ASIDE, Voters,
 };

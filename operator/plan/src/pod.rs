@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::AnyKind;
 use crate::common::names::{CLIENT, PEERS, ordinal};
+use crate::common::overrides::MEMBER;
 
 /// Where a pod's health listener is, once the pod has an address.
 pub fn health_address(pod: &Pod) -> Option<SocketAddr> {
@@ -16,9 +17,11 @@ pub fn health_address(pod: &Pod) -> Option<SocketAddr> {
     Some(SocketAddr::new(address, named_port(pod, "health")?))
 }
 
-/// The number of a pod's port of this name.
-fn named_port(pod: &Pod, name: &str) -> Option<u16> {
-    let ports = pod.spec.as_ref()?.containers.first()?.ports.as_deref()?;
+/// The member's port of this name. An injected sidecar may be the first container, and may use the same port names.
+pub(crate) fn named_port(pod: &Pod, name: &str) -> Option<u16> {
+    let mut containers = pod.spec.as_ref()?.containers.iter();
+    let member = containers.find(|container| container.name == MEMBER)?;
+    let ports = member.ports.as_deref()?;
     let port = ports
         .iter()
         .find(|port| port.name.as_deref() == Some(name))?;

@@ -23,6 +23,8 @@ pub struct PoolStage {
     /// The size that the claim templates of the living StatefulSet ask for. They are immutable, so they keep it when
     /// the specified size grows: the claims themselves are what is grown. `None` for one that is yet to be made.
     pub claim_size: Option<String>,
+    /// Leaves the anti-affinity of `spread: Required` out of the template, because the running pods may not satisfy it.
+    pub defers_anti_affinity: bool,
 }
 
 /// Which pod template a StatefulSet carries.
@@ -44,4 +46,17 @@ pub struct Env {
     /// Where the operator's pods run, for they must reach the members' admin listeners. `None` when it runs outside:
     /// its address has no name then, and the admin listeners stay open to whoever has a certificate.
     pub operator_namespace: Option<String>,
+    /// What runs the pods.
+    pub platform: Platform,
+}
+
+/// What runs the pods, as far as it changes the pod template.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Platform {
+    /// Kubernetes.
+    Kubernetes,
+    /// Kubernetes that assigns user and group IDs from a range per namespace, and refuses other IDs.
+    OpenShift,
+    /// `quorate up`. All pods share one machine and its loopback interface, and there is no Service proxy.
+    Local,
 }

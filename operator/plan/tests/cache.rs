@@ -31,6 +31,7 @@ fn desired(shards: i32) -> Desired<Caches> {
         cluster_domain: "cluster.local".into(),
         default_image: "member:1".into(),
         operator_namespace: None,
+        platform: quorate_plan::Platform::Kubernetes,
     };
     Desired::of(serde_json::from_value(resource).unwrap(), &env).unwrap()
 }
@@ -42,6 +43,7 @@ fn observed(desired: &Desired<Caches>, members: i32, layout: &CacheLayout) -> Ob
         partition: 0,
         template: Template::Target,
         claim_size: None,
+        defers_anti_affinity: false,
     };
     let stage = Stage {
         pools: [(POOL.name.to_owned(), stage)].into(),

@@ -125,6 +125,7 @@ fn objects(kind: &dyn AnyKind, spec: &Value) -> Vec<Object> {
         cluster_domain: "cluster.local".into(),
         default_image: "member:1".into(),
         operator_namespace: None,
+        platform: quorate_plan::Platform::Kubernetes,
     };
     let desired = kind.validate(&resource, &env);
     let desired = desired.unwrap_or_else(|rejected| panic!("{spec}: {rejected}"));

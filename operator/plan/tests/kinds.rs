@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use quorate_plan::testing::all;
 use quorate_plan::{
-    AnyDesired, AnyKind, Env, Invalid, Object, Observed, PoolStage, Rejected, Stage, kinds,
+    AnyDesired, AnyKind, Env, Invalid, Object, Observed, Platform, PoolStage, Rejected, Stage,
+    admin_address, health_address, kinds,
 };
 use serde_json::{Value, json};
 
@@ -22,6 +23,7 @@ fn env(kind: &dyn AnyKind) -> Env {
         cluster_domain: "cluster.local".into(),
         default_image: format!("quorate.dev/{}:0.1.0", kind.marks().app),
         operator_namespace: Some("quorate-system".into()),
+        platform: Platform::Kubernetes,
     }
 }
 
@@ -151,6 +153,106 @@ fn members_listen_where_their_kind_says() {
         let built = ports.map(|port| (port.name.unwrap(), port.container_port));
         assert_eq!(built.collect::<BTreeSet<_>>(), told);
     }
+}
+
+/// The pod spec of the first pool.
+fn pod_spec(kind: &dyn AnyKind, platform: Platform, spec: Value) -> Value {
+    let env = Env {
+        platform,
+        ..env(kind)
+    };
+    let desired = kind.validate(&resource(kind, "demo", spec), &env).unwrap();
+    let mut objects = desired.build(&Stage::default()).into_iter();
+    let set = objects.find(|object| matches!(object, Object::StatefulSet(_)));
+    json!(set)["spec"]["template"]["spec"].take()
+}
+
+#[test]
+fn members_listen_on_loopback_unless_pods_share_a_machine() {
+    let bind_all = json!({ "name": "QUORATE_BIND_ALL", "value": "true" });
+    for kind in kinds() {
+        for (platform, expected) in [(Platform::Kubernetes, true), (Platform::Local, false)] {
+            let pod = pod_spec(*kind, platform, json!({}));
+            let variables = pod["containers"][0]["env"].as_array().unwrap();
+            assert_eq!(variables.contains(&bind_all), expected, "{platform:?}");
+        }
+    }
+}
+
+#[test]
+fn the_pre_stop_sleep_extends_the_grace_period_and_yields_to_an_override() {
+    for kind in kinds() {
+        let spec = json!({ "pods": { "terminationGracePeriodSeconds": 1 } });
+        let pod = pod_spec(*kind, Platform::Kubernetes, spec);
+        let sleep = json!({ "preStop": { "sleep": { "seconds": 3 } } });
+        assert_eq!(pod["containers"][0]["lifecycle"], sleep);
+        assert_eq!(pod["terminationGracePeriodSeconds"], 4);
+
+        let own = json!({ "preStop": { "exec": { "command": ["drain"] } } });
+        let containers = json!([{ "name": "member", "lifecycle": own }]);
+        let spec = json!({ "podOverrides": { "spec": { "containers": containers } } });
+        let pod = pod_spec(*kind, Platform::Kubernetes, spec);
+        assert_eq!(pod["containers"][0]["lifecycle"], own);
+        assert_eq!(pod["terminationGracePeriodSeconds"], 30);
+    }
+}
+
+#[test]
+fn required_spread_is_required_anti_affinity_beside_the_terms_of_an_override() {
+    const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+    for kind in kinds() {
+        let own = json!({ "topologyKey": "rack" });
+        let affinity = json!({ "podAntiAffinity": { REQUIRED: [own] } });
+        let spec = json!({
+            "pods": { "spread": "Required" }, "podOverrides": { "spec": { "affinity": affinity } },
+        });
+        let pod = pod_spec(*kind, Platform::Kubernetes, spec);
+        let selector = &pod["topologySpreadConstraints"][0]["labelSelector"];
+        let ours = json!({ "topologyKey": "kubernetes.io/hostname", "labelSelector": selector });
+        assert_eq!(
+            pod["affinity"]["podAntiAffinity"][REQUIRED],
+            json!([own, ours])
+        );
+    }
+}
+
+#[test]
+fn openshift_assigns_the_user_and_group_ids() {
+    for kind in kinds() {
+        let security = |platform| pod_spec(*kind, platform, json!({}))["securityContext"].take();
+        let (fixed, assigned) = (
+            security(Platform::Kubernetes),
+            security(Platform::OpenShift),
+        );
+        for field in ["runAsUser", "runAsGroup", "fsGroup"] {
+            assert_eq!(fixed[field], 65532);
+            assert_eq!(assigned[field], Value::Null);
+        }
+        assert_eq!(assigned["runAsNonRoot"], true);
+    }
+}
+
+#[test]
+fn ports_are_those_of_the_member_when_a_sidecar_comes_first() {
+    let container = |name: &str, health: i32, admin: i32| {
+        let port = |name: &str, number: i32| json!({ "name": name, "containerPort": number });
+        json!({ "name": name, "ports": [port("health", health), port("admin", admin)] })
+    };
+    let containers = [
+        container("proxy", 15021, 15000),
+        container("member", 7073, 7072),
+    ];
+    let pod = json!({
+        "metadata": { "namespace": "n" },
+        "spec": { "hostname": "a-0", "subdomain": "a-peers", "containers": containers },
+        "status": { "podIP": "fd00::1" },
+    });
+    let pod = serde_json::from_value(pod).unwrap();
+    assert_eq!(health_address(&pod).unwrap().to_string(), "[fd00::1]:7073");
+    assert_eq!(
+        admin_address(&pod, "d").unwrap(),
+        "a-0.a-peers.n.svc.d:7072"
+    );
 }
 
 /// The longest suffix is that of a revision, in a label of 63 characters.
@@ -338,4 +440,61 @@ fn condition(status: &Value, type_: &str) -> Value {
     let conditions = status["conditions"].as_array().unwrap();
     let found = conditions.iter().find(|told| told["type"] == type_);
     found.unwrap().clone()
+}
+
+#[test]
+fn the_cluster_domain_reaches_every_object() {
+    for kind in kinds() {
+        let env = Env {
+            cluster_domain: "corp.example".into(),
+            ..env(*kind)
+        };
+        let mut all = String::new();
+        for (_, yaml) in kind.example().golden {
+            let mut resource: Value = serde_saphyr::from_str(yaml).unwrap();
+            resource["metadata"]["uid"] = json!(UID);
+            let desired = kind.validate(&resource, &env).unwrap();
+            for object in desired.build(&Stage::default()) {
+                all += &serde_json::to_string(&object).unwrap();
+            }
+        }
+        assert!(all.contains(".svc.corp.example"), "{}", kind.names().kind);
+        assert!(!all.contains("cluster.local"), "{}", kind.names().kind);
+    }
+}
+
+#[test]
+fn rules_get_the_configured_labels_and_runbook_links() {
+    use quorate_plan::slo::{Rule, RuleOptions, RulesAs};
+
+    let options = RuleOptions {
+        labels: [("release".to_owned(), "kps".to_owned())].into(),
+        runbook_url: Some("https://wiki.example/quorate/".into()),
+    };
+    for kind in kinds() {
+        let plain = desired(*kind, "demo").slo();
+        assert!(!json!(plain.rules()).to_string().contains("runbook_url"));
+        let slo = plain.with_options(options.clone());
+        for form in [RulesAs::PrometheusRule, RulesAs::ConfigMap] {
+            let labels = json!(slo.object(form).metadata().labels);
+            assert_eq!(labels["release"], "kps");
+            assert_eq!(labels["app.kubernetes.io/instance"], "demo");
+        }
+        for rule in slo.rules().groups.into_iter().flat_map(|group| group.rules) {
+            if let Rule::Alert(alert) = rule {
+                let url = format!("https://wiki.example/quorate/{}.md", alert.alert);
+                assert_eq!(alert.annotations["runbook_url"], url);
+            }
+        }
+    }
+}
+
+#[test]
+fn rules_are_evaluated_within_the_lookback_of_prometheus() {
+    for kind in kinds() {
+        for group in desired(*kind, "demo").slo().rules().groups {
+            let interval: jiff::SignedDuration = group.interval.parse().unwrap();
+            assert!(interval.as_mins() < 5, "{}: {interval}", group.name);
+        }
+    }
 }

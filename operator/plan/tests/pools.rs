@@ -74,6 +74,7 @@ impl Situation {
             cluster_domain: "cluster.local".into(),
             default_image: "member:1".into(),
             operator_namespace: None,
+            platform: quorate_plan::Platform::Kubernetes,
         };
         self.kind.validate(&self.resource, &env).unwrap()
     }

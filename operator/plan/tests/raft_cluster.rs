@@ -17,6 +17,7 @@ fn env() -> Env {
         cluster_domain: "cluster.local".into(),
         default_image: "quorate.dev/raft-cluster:0.1.0".into(),
         operator_namespace: Some("quorate-system".into()),
+        platform: quorate_plan::Platform::Kubernetes,
     }
 }
 
@@ -34,6 +35,7 @@ fn pool(replicas: i32, partition: i32) -> PoolStage {
         partition,
         template: Template::Target,
         claim_size: None,
+        defers_anti_affinity: false,
     }
 }
 
@@ -427,6 +429,6 @@ fn overrides_reach_what_the_spec_does_not() {
         (added.allow_privilege_escalation, dropped),
         (Some(false), Some(&vec!["ALL".to_owned()]))
     );
-    assert_eq!(pod.volumes.unwrap().len(), 3);
+    assert_eq!(pod.volumes.unwrap().len(), 4);
     assert_eq!(pod.dns_policy.as_deref(), Some("Default"));
 }

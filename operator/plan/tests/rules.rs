@@ -16,6 +16,7 @@ fn env() -> Env {
         cluster_domain: "cluster.local".into(),
         default_image: "member:0.1.0".into(),
         operator_namespace: None,
+        platform: quorate_plan::Platform::Kubernetes,
     }
 }
 

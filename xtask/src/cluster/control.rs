@@ -17,6 +17,10 @@ pub struct Options {
     /// How long nothing may be heard of a node until Kubernetes takes it for lost.
     #[arg(long, value_name = "SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u8).range(4..=120))]
     pub node_grace: u8,
+    /// Enables the admission plugin OwnerReferencesPermissionEnforcement, as OpenShift does.
+    #[arg(long)]
+    #[serde(default)]
+    pub enforce_owner_references: bool,
     /// A CNI plugin in place of `bridge`: it gets the pods' range from the same IPAM and no other option.
     #[arg(long, value_name = "PROGRAM")]
     pub cni: Option<PathBuf>,
@@ -40,6 +44,7 @@ impl Options {
         };
         let all = Self {
             node_grace: self.node_grace,
+            enforce_owner_references: self.enforce_owner_references,
             cni: found(&self.cni)?,
             service_proxy: found(&self.service_proxy)?,
             scheduler: found(&self.scheduler)?,
@@ -62,7 +67,7 @@ impl Options {
 }
 
 /// Starts etcd and the API server, which waits for it.
-pub fn start_api(place: &Place, binaries: &Binaries) -> Result<()> {
+pub fn start_api(place: &Place, binaries: &Binaries, options: &Options) -> Result<()> {
     write(
         &place.state().join("audit-policy.json"),
         audit_policy().to_string(),
@@ -72,7 +77,7 @@ pub fn start_api(place: &Place, binaries: &Binaries) -> Result<()> {
         place,
         "apiserver",
         &binaries.path("kube-apiserver")?,
-        &apiserver(place),
+        &apiserver(place, options),
     )?;
     Ok(())
 }
@@ -124,7 +129,11 @@ fn etcd(place: &Place) -> Vec<String> {
     ]
 }
 
-fn apiserver(place: &Place) -> Vec<String> {
+fn apiserver(place: &Place, options: &Options) -> Vec<String> {
+    let plugins = match options.enforce_owner_references {
+        true => "NodeRestriction,OwnerReferencesPermissionEnforcement",
+        false => "NodeRestriction",
+    };
     let certificates = place.certificates();
     let file = |name: &str| certificates.join(name).display().to_string();
     vec![
@@ -151,9 +160,7 @@ fn apiserver(place: &Place) -> Vec<String> {
             file("accounts.key")
         ),
         "--authorization-mode=Node,RBAC".into(),
-        "--enable-admission-plugins=NodeRestriction".into(),
-        // Pods get the zone of their node as a label; from Kubernetes 1.35 on without being asked.
-        "--feature-gates=PodTopologyLabelsAdmission=true".into(),
+        format!("--enable-admission-plugins={plugins}"),
         // The host has no service proxy: webhooks are called at their endpoints.
         "--enable-aggregator-routing=true".into(),
         "--allow-privileged=true".into(),

@@ -171,7 +171,7 @@ fn up(root: &Path, place: &Place, options: &Options) -> Result<()> {
 fn start(place: &Place, binaries: &Binaries, options: &Options) -> Result<()> {
     certificates::write_all(place)?;
     network::lay()?;
-    control::start_api(place, binaries)?;
+    control::start_api(place, binaries, options)?;
     node::write_pause(place, binaries)?;
     let mut runtimes = Vec::new();
     for node in Node::ALL {

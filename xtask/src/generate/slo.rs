@@ -15,6 +15,7 @@ pub fn of(kind: &dyn AnyKind, resource: &str) -> Result<Slo> {
         cluster_domain: "cluster.local".into(),
         default_image: crate::image::NAME.into(),
         operator_namespace: None,
+        platform: quorate_plan::Platform::Kubernetes,
     };
     Ok(kind.validate(&resource, &env)?.slo())
 }

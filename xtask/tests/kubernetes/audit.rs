@@ -163,6 +163,8 @@ pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
     rights.retain(|(_, resource, verb)| {
         USED_IN_SOAK.contains(&(resource.as_str(), verb.as_str())) == (tier == Tier::Soak)
     });
+    // Only an admission plugin checks these, so the log never shows them. `clusters_pods` runs with that plugin.
+    rights.retain(|(_, resource, _)| !resource.ends_with("/finalizers"));
     let unused: Vec<_> = rights.difference(&used).collect();
     ensure!(unused.is_empty(), "the operator never used {unused:?}");
     println!("{} rights, all used, none missing", rights.len());

@@ -148,8 +148,13 @@ impl Drop for Running {
 impl Running {
     /// Starts one, or takes the one that KUBECONFIG names, with nothing of ours on it.
     pub fn up() -> Result<Self> {
+        Self::up_with(&[])
+    }
+
+    /// The same with more options for `cluster up`.
+    pub fn up_with(options: &[&str]) -> Result<Self> {
         let it = match foreign() {
-            None => Self::start()?,
+            None => Self::start(options)?,
             Some(_) => {
                 let kubeconfig = std::env::var_os("KUBECONFIG");
                 let kubeconfig =
@@ -164,8 +169,9 @@ impl Running {
         Ok(it)
     }
 
-    fn start() -> Result<Self> {
-        let said = run(cluster(&["up", "--node-grace", NODE_GRACE]))?;
+    fn start(options: &[&str]) -> Result<Self> {
+        let up = [&["up", "--node-grace", NODE_GRACE], options].concat();
+        let said = run(cluster(&up))?;
         let value = |before: &str, after: &str| -> Result<String> {
             let line = said.lines().find_map(|line| line.strip_prefix(before));
             let value = line.and_then(|line| line.strip_suffix(after));

@@ -9,6 +9,7 @@ mod cache;
 mod certificates;
 mod charts;
 mod cluster;
+mod clusters_pods;
 mod commit_log;
 mod demo;
 mod drain;

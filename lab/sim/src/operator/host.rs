@@ -374,6 +374,7 @@ impl Host for SimHost<'_> {
             cluster_domain: "cluster.local".into(),
             default_image: "member".into(),
             operator_namespace: None,
+            platform: quorate_plan::Platform::Kubernetes,
         }
     }
 

@@ -105,7 +105,7 @@ impl<'w> SimHost<'w> {
             observed: Observed {
                 shown,
                 argo: world.argo(),
-                budget: Some(Budget { left: 0.5, burns }),
+                budget: Some(Budget { left: Some(0.5), burns: Some(burns) }),
                 stateful_sets: world.api.sets.clone(),
                 pods: world.api.pods.clone(),
                 claims: world.api.claims.clone(),
@@ -229,6 +229,7 @@ impl Host for SimHost<'_> {
             cluster_domain: "cluster.local".into(),
             default_image: "member".into(),
             operator_namespace: None,
+            platform: quorate_plan::Platform::Kubernetes,
         }
     }
 

@@ -36,7 +36,8 @@ pub struct Pods {
     #[schemars(length(max = 32))]
     pub tolerations: Vec<Toleration>,
     /// Whether two members may share a node when there are too few: `Preferred` starts them all the same, `Required`
-    /// leaves a pod pending rather than let one node take two members down. Zones are always preferred.
+    /// leaves a pod pending rather than let one node take two members down. Members that already share a node keep
+    /// running, and the resource reports `SpreadViolated`. Zones are always preferred.
     pub spread: Spread,
     /// The PriorityClass.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,7 +47,8 @@ pub struct Pods {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 253)))]
     pub image_pull_secrets: Vec<String>,
-    /// How long a member may take to hand leadership over and to end, in seconds.
+    /// How long a member may take to hand leadership over and to end, in seconds. On Kubernetes the pod gets 3 s more, in
+    /// which the member keeps serving while its Service endpoint is withdrawn.
     #[schemars(range(min = 1, max = 3600))]
     pub termination_grace_period_seconds: i64,
 }

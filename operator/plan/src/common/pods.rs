@@ -12,9 +12,14 @@ use quorate_api::{Pods, Resources, Spread, quantity};
 use super::canonical;
 use super::check::{Checked, Faults, is_dns_subdomain};
 use super::owner::matching;
+use crate::Platform;
 
-/// A label of nodes. Since Kubernetes 1.35 a pod has it too, from when it is bound to one.
-pub(crate) const ZONE: &str = "topology.kubernetes.io/zone";
+/// The zone label of nodes. Since Kubernetes 1.35 a pod gets it too, when it is bound to a node.
+pub const ZONE: &str = "topology.kubernetes.io/zone";
+/// The pod annotation in which the operator supplies the zone if Kubernetes does not.
+pub const ZONE_ANNOTATION: &str = "quorate.dev/zone";
+/// The downward API volume that shows [`ZONE_ANNOTATION`] to a member. Only members that use their zone have it.
+pub const ZONE_VOLUME: &str = "quorate-zone";
 const NODE: &str = "kubernetes.io/hostname";
 
 /// The user, and group, of every pod of ours, which our image calls `nonroot`: nothing of the node is ever its own.
@@ -57,7 +62,7 @@ pub(crate) fn checked_resources(resources: &Resources, faults: &mut Faults) -> C
             if quantity::nanos(amount).is_none() {
                 faults.add(
                     format!("spec.resources.{block}.{name}"),
-                    "must be a quantity that is not negative, as 500m or 1Gi",
+                    "must be a quantity with a valid unit and no minus sign: write 500m or 1Gi, not 1gb or 1GB",
                 );
             }
         }
@@ -79,7 +84,9 @@ pub(crate) fn pod_spec(
     pods: &Checked<Pods>,
     account: &str,
     selector: &BTreeMap<String, String>,
+    platform: Platform,
 ) -> PodSpec {
+    let user = (platform != Platform::OpenShift).then_some(USER);
     let some = |empty: bool| (!empty).then_some(());
     PodSpec {
         service_account_name: Some(account.into()),
@@ -112,9 +119,9 @@ pub(crate) fn pod_spec(
         affinity: Some(apart(selector)),
         security_context: Some(PodSecurityContext {
             run_as_non_root: Some(true),
-            run_as_user: Some(USER),
-            run_as_group: Some(USER),
-            fs_group: Some(USER),
+            run_as_user: user,
+            run_as_group: user,
+            fs_group: user,
             // A recursive chown of a large volume at every start would keep a member away for minutes.
             fs_group_change_policy: Some("OnRootMismatch".into()),
             seccomp_profile: Some(SeccompProfile {
@@ -176,11 +183,7 @@ fn spread(
 
 /// Spread bounds the skew, which two members on one of two nodes do not exceed; this asks for an empty node first.
 fn apart(selector: &BTreeMap<String, String>) -> Affinity {
-    let term = PodAffinityTerm {
-        topology_key: NODE.into(),
-        label_selector: Some(matching(selector.clone())),
-        ..PodAffinityTerm::default()
-    };
+    let term = same_node(selector);
     Affinity {
         pod_anti_affinity: Some(PodAntiAffinity {
             preferred_during_scheduling_ignored_during_execution: Some(vec![
@@ -193,4 +196,35 @@ fn apart(selector: &BTreeMap<String, String>) -> Affinity {
         }),
         ..Affinity::default()
     }
+}
+
+fn same_node(selector: &BTreeMap<String, String>) -> PodAffinityTerm {
+    PodAffinityTerm {
+        topology_key: NODE.into(),
+        label_selector: Some(matching(selector.clone())),
+        ..PodAffinityTerm::default()
+    }
+}
+
+/// Whether the pod must not share a node with a pod that `selector` matches.
+pub(crate) fn has_anti_affinity(spec: &PodSpec, selector: &BTreeMap<String, String>) -> bool {
+    let affinity = spec.affinity.as_ref();
+    let anti = affinity.and_then(|affinity| affinity.pod_anti_affinity.as_ref());
+    anti.and_then(|anti| {
+        anti.required_during_scheduling_ignored_during_execution
+            .as_ref()
+    })
+    .is_some_and(|terms| terms.contains(&same_node(selector)))
+}
+
+/// Adds that rule, and keeps the pod's other anti-affinity terms.
+pub(crate) fn require_anti_affinity(spec: &mut PodSpec, selector: &BTreeMap<String, String>) {
+    if has_anti_affinity(spec, selector) {
+        return;
+    }
+    let affinity = spec.affinity.get_or_insert_default();
+    let anti = affinity.pod_anti_affinity.get_or_insert_default();
+    anti.required_during_scheduling_ignored_during_execution
+        .get_or_insert_default()
+        .push(same_node(selector));
 }

@@ -10,6 +10,14 @@ pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
     if group.lead.is_some() {
         return None;
     }
+    if let Some(pod) = terminating_leader(group) {
+        let message = format!("the leader {pod} is shutting down, and hands leadership over first");
+        return Some(Outage {
+            reason: Reason::MEMBER_UNAVAILABLE,
+            brief: message.clone(),
+            trouble: Some(message),
+        });
+    }
     Some(Outage {
         reason: if formed {
             Reason::NO_LEADER
@@ -19,6 +27,19 @@ pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
         brief: "no member leads".to_owned(),
         trouble: formed.then(|| without_leader(group)),
     })
+}
+
+/// A deleted pod that ready members still follow. It leads until its `preStop` hook ends, but its own status is no longer used.
+fn terminating_leader(group: &Group<'_>) -> Option<String> {
+    let members = || group.view.members.values();
+    let is_followed = |id: &str| {
+        let ready = members().filter(|member| member.status.is_some_and(|status| status.ready));
+        let mut statuses = ready.filter_map(|member| member.group(group.spec.number));
+        statuses.any(|status| status.leader.as_deref() == Some(id))
+    };
+    let mut terminating = members().filter(|member| member.is_terminating());
+    let leader = terminating.find(|member| marks::incarnation(member).is_some_and(is_followed))?;
+    Some(group.view.pod_name(leader.ordinal))
 }
 
 /// What a person must know where the operator can do nothing.

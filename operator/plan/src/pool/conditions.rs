@@ -12,6 +12,7 @@ use super::crew::Crew;
 use super::pace;
 use super::predicates::spares_clients;
 use super::rollout;
+use super::spread;
 use super::step::{Reason, Step, Told};
 use super::stuck;
 use super::view::{View, is_synced};
@@ -30,7 +31,8 @@ pub fn tell(
     status.rollout = rollout_report(crews, step);
     let budget = crews.first().and_then(|crew| crew.view().budget);
     // Whole percents: a status that changes all the time is written all the time.
-    status.budget_left = budget.map(|budget| format!("{:.0}%", (budget.left * 100.0).floor()));
+    let left = budget.and_then(|budget| budget.left);
+    status.budget_left = left.map(|left| format!("{:.0}%", (left * 100.0).floor()));
     let refused = crews
         .first()
         .and_then(|crew| spares_clients(crew.view()).err());
@@ -187,7 +189,9 @@ fn trouble(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
     match crew.weakness() {
         Some(words) => Some((Reason::MEMBER_UNAVAILABLE, words)),
         // What clients do to themselves comes last.
-        None => other_version(view).or_else(|| own_problem(view, false)),
+        None => other_version(view)
+            .or_else(|| spread::violation(view))
+            .or_else(|| own_problem(view, false)),
     }
 }
 
@@ -331,7 +335,8 @@ fn unready(crew: &dyn Crew<'_>, step: &Step, trouble: Option<&Told>) -> Option<T
         let own = view.pool.program.problems;
         let is_beside = |reason: &Reason| {
             let mut own = own.iter().filter(|own| !own.is_grave);
-            *reason == Reason::MEMBER_UNAVAILABLE || own.any(|own| own.code == reason.0)
+            [Reason::MEMBER_UNAVAILABLE, Reason::SPREAD_VIOLATED].contains(reason)
+                || own.any(|own| own.code == reason.0)
         };
         let cause = trouble.filter(|(reason, _)| !is_beside(reason));
         return Some(cause.unwrap_or(busy).clone());

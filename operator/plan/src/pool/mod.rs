@@ -19,6 +19,7 @@ pub(crate) mod revision;
 pub(crate) mod rollout;
 mod runs;
 mod spec;
+mod spread;
 mod steer;
 mod step;
 mod stuck;

@@ -4,6 +4,7 @@ use k8s_openapi::api::core::v1::Pod;
 use quorate_api::{Endpoints, Status};
 
 use super::census::{Census, is_ready};
+use crate::pod::named_port;
 
 /// Writes it into the status, of the pools of a resource, the first of which is the one that scales. `scheme` is what clients
 /// speak, as in their URLs.
@@ -33,13 +34,7 @@ fn client_url(pod: &Pod, scheme: &str) -> Option<String> {
         .pod_ip
         .as_deref()
         .filter(|_| pod.metadata.deletion_timestamp.is_none())?;
-    let containers = &pod.spec.as_ref()?.containers;
-    let mut ports = containers
-        .iter()
-        .flat_map(|container| container.ports.iter().flatten());
-    let port = ports
-        .find(|port| port.name.as_deref() == Some("client"))?
-        .container_port;
+    let port = named_port(pod, "client")?;
     let host = if address.contains(':') {
         format!("[{address}]")
     } else {

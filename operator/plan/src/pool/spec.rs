@@ -200,6 +200,7 @@ impl Pool {
             partition: 0,
             template: Template::Target,
             claim_size: None,
+            defers_anti_affinity: false,
         }
     }
 

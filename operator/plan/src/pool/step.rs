@@ -41,6 +41,7 @@ reasons! {
     BAD_CERTIFICATES = "BadCertificates",
     POD_NOT_STARTING = "PodNotStarting",
     POD_UNSCHEDULABLE = "PodUnschedulable",
+    SPREAD_VIOLATED = "SpreadViolated",
     POD_DENIED = "PodDenied",
     CLAIM_UNBOUND = "ClaimUnbound",
     FOREIGN_CLAIM = "ForeignClaim",

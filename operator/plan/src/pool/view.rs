@@ -14,6 +14,7 @@ use super::build;
 use super::census::{Census, Member, is_ready, requested};
 use super::course::Course;
 use super::spec::Pool;
+use super::spread;
 use super::step::Reason;
 use crate::planted::planted;
 use crate::{Argo, Budget, Env, Observed, PoolStage, TEMPLATE_DIGEST, Template, template_digest};
@@ -73,7 +74,7 @@ impl<'a> View<'a> {
     ) -> Self {
         let set = observed.stateful_sets.get(&pool.set);
         let uid = pool.basics.owner.uid();
-        View {
+        let mut view = View {
             pool,
             env,
             now,
@@ -86,8 +87,10 @@ impl<'a> View<'a> {
             argo: &observed.argo,
             set,
             census: Census::of(pool.set.clone(), uid, observed, now),
-            publishes: set.is_some_and(|set| !carries(set, pool, env)),
-        }
+            publishes: false,
+        };
+        view.publishes = set.is_some_and(|set| !carries(set, &view));
+        view
     }
 
     /// How many members are wanted.
@@ -264,13 +267,18 @@ impl<'a> View<'a> {
                 .filter(|_| self.lacks_set())
                 .map_or(Template::Target, Template::Stable),
             claim_size: self.template_size().map(|size| size.0.clone()),
+            defers_anti_affinity: spread::defers_anti_affinity(self),
         }
     }
 }
 
 /// Whether the living StatefulSet was applied with the template that is wanted.
-fn carries(set: &StatefulSet, pool: &Pool, env: &Env) -> bool {
-    let wanted = build::stateful_set(pool, &pool.specified(), env);
+fn carries(set: &StatefulSet, view: &View<'_>) -> bool {
+    let stage = PoolStage {
+        defers_anti_affinity: spread::defers_anti_affinity(view),
+        ..view.pool.specified()
+    };
+    let wanted = build::stateful_set(view.pool, &stage, view.env);
     digest(set).is_some_and(|digest| digest == template_digest(&wanted))
 }
 

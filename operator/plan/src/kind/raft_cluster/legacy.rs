@@ -187,6 +187,7 @@ mod tests {
             cluster_domain: "cluster.local".into(),
             default_image: "member:1".into(),
             operator_namespace: None,
+            platform: crate::Platform::Kubernetes,
         };
         let resource = migrated(&observed(&["demo"], &[], &[]));
         let desired = Desired::<RaftClusters>::of(resource, &env).unwrap();

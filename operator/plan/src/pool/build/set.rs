@@ -5,14 +5,15 @@ use k8s_openapi::api::apps::v1::{
     StatefulSetSpec, StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
-    ConfigMap, ConfigMapVolumeSource, Container, ContainerPort, EmptyDirVolumeSource, EnvVar,
-    EnvVarSource, HTTPGetAction, ObjectFieldSelector, PodTemplateSpec, Probe, SecretVolumeSource,
-    Volume, VolumeMount,
+    ConfigMap, ConfigMapVolumeSource, Container, ContainerPort, DownwardAPIVolumeFile,
+    DownwardAPIVolumeSource, EmptyDirVolumeSource, EnvVar, EnvVarSource, HTTPGetAction,
+    LifecycleHandler, ObjectFieldSelector, PodSpec, PodTemplateSpec, Probe, SecretVolumeSource,
+    SleepAction, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use quorate_api::Release;
+use quorate_api::{Release, Spread};
 
 use super::config;
 use crate::common::names::PEERS;
@@ -20,11 +21,21 @@ use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
 use crate::common::{pods, storage};
 use crate::pool::{Pool, VOLUME};
-use crate::{Env, PoolStage, Template};
+use crate::{Env, Platform, PoolStage, Template};
 
 const DATA: &str = "/var/lib/quorate";
 const CONFIG: &str = "/etc/quorate";
 const TLS: &str = "/etc/quorate-tls";
+const ZONE_DIR: &str = "/etc/quorate-zone";
+const ZONE_FILE: &str = "zone";
+
+/// The parent of [`DATA`], and the `emptyDir` mounted there. Chaos Mesh's IOChaos moves the data mount to a new sibling
+/// directory, which it cannot create in the read-only root file system.
+const DATA_PARENT: &str = "/var/lib";
+const DATA_PARENT_VOLUME: &str = "quorate-data-parent";
+
+/// How long a deleted pod keeps serving before SIGTERM, so that the Service proxies withdraw its endpoint first.
+const PRE_STOP_SECONDS: i64 = 3;
 
 /// The StatefulSet of a stage.
 pub(crate) fn stateful_set(pool: &Pool, stage: &PoolStage, env: &Env) -> StatefulSet {
@@ -79,9 +90,9 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     if let Some(version) = &release.version {
         labels.insert("app.kubernetes.io/version".into(), version.clone());
     }
-    let mut spec = pods::pod_spec(&pool.pods, &pool.set, &selector);
+    let mut spec = pods::pod_spec(&pool.pods, &pool.set, &selector, env.platform);
     spec.containers = vec![container(pool, release, env)];
-    spec.volumes = Some(volumes(pool, config));
+    spec.volumes = Some(volumes(pool, config, env));
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
@@ -90,7 +101,47 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
         }),
         spec: Some(spec),
     };
-    pool.overrides.over(template)
+    let mut template = pool.overrides.over(template);
+    // These two come after the overrides: a merge would replace the list of terms, and would give the hook two handlers.
+    if let Some(spec) = &mut template.spec {
+        if pool.pods.spread == Spread::Required && !stage.defers_anti_affinity {
+            pods::require_anti_affinity(spec, &selector);
+        }
+        if env.platform != Platform::Local {
+            delay_shutdown(spec);
+        }
+    }
+    template
+}
+
+/// Adds a `preStop` sleep, unless the member has a hook already. The kubelet does the sleeping, so it works with every image.
+/// The hook counts against the grace period, which is extended so that the member keeps its time to drain.
+fn delay_shutdown(spec: &mut PodSpec) {
+    let mut containers = spec.containers.iter_mut();
+    let Some(member) = containers.find(|container| container.name == MEMBER) else {
+        return;
+    };
+    let lifecycle = member.lifecycle.get_or_insert_default();
+    if lifecycle.pre_stop.is_some() {
+        return;
+    }
+    lifecycle.pre_stop = Some(LifecycleHandler {
+        sleep: Some(SleepAction {
+            seconds: PRE_STOP_SECONDS,
+        }),
+        ..LifecycleHandler::default()
+    });
+    if let Some(seconds) = &mut spec.termination_grace_period_seconds {
+        *seconds += PRE_STOP_SECONDS;
+    }
+}
+
+fn has_zone_file(pool: &Pool, env: &Env) -> bool {
+    pool.program.heeds_zones && env.platform != Platform::Local
+}
+
+fn has_data_parent(pool: &Pool, env: &Env) -> bool {
+    pool.storage.is_some() && env.platform != Platform::Local
 }
 
 fn annotations(pool: &Pool, release: &Release, config: &ConfigMap) -> Vec<(String, String)> {
@@ -132,7 +183,7 @@ fn container(pool: &Pool, release: &Release, env: &Env) -> Container {
         security_context: Some(pods::restricted()),
         // What it said last before it ended is what a condition tells people.
         termination_message_policy: Some("FallbackToLogsOnError".into()),
-        volume_mounts: Some(mounts(pool)),
+        volume_mounts: Some(mounts(pool, env)),
         ..Container::default()
     }
 }
@@ -143,6 +194,10 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
         of_pod("QUORATE_NAME", "metadata.name"),
         of_pod("QUORATE_BIND_ADDRESS", "status.podIP"),
     ];
+    if env.platform != Platform::Local {
+        // `kubectl port-forward` and mesh proxies connect to the pod's loopback.
+        variables.push(plain("QUORATE_BIND_ALL", "true"));
+    }
     if let Some(address) = pool.peer_address(env, "$(QUORATE_NAME)") {
         variables.push(plain("QUORATE_PEER_ADDRESS", &address));
     }
@@ -150,6 +205,11 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
         // Of a pod without the label it is empty, which says nothing.
         let label = format!("metadata.labels['{}']", pods::ZONE);
         variables.push(of_pod("QUORATE_ZONE", &label));
+    }
+    if has_zone_file(pool, env) {
+        // A variable is fixed when the container starts, which may be before the operator has annotated the pod.
+        let file = format!("{ZONE_DIR}/{ZONE_FILE}");
+        variables.push(plain("QUORATE_ZONE_FILE", &file));
     }
     if pool.storage.is_some() {
         variables.push(plain("QUORATE_DATA_DIR", DATA));
@@ -177,13 +237,16 @@ fn plain(name: &str, value: &str) -> EnvVar {
     }
 }
 
-fn of_pod(name: &str, field: &str) -> EnvVar {
-    let field = ObjectFieldSelector {
+fn pod_field(path: &str) -> ObjectFieldSelector {
+    ObjectFieldSelector {
         api_version: Some("v1".into()),
-        field_path: field.into(),
-    };
+        field_path: path.into(),
+    }
+}
+
+fn of_pod(name: &str, field: &str) -> EnvVar {
     let source = EnvVarSource {
-        field_ref: Some(field),
+        field_ref: Some(pod_field(field)),
         ..EnvVarSource::default()
     };
     EnvVar {
@@ -193,7 +256,7 @@ fn of_pod(name: &str, field: &str) -> EnvVar {
     }
 }
 
-fn mounts(pool: &Pool) -> Vec<VolumeMount> {
+fn mounts(pool: &Pool, env: &Env) -> Vec<VolumeMount> {
     let mount = |name: &str, path: &str, read_only: bool| VolumeMount {
         name: name.into(),
         mount_path: path.into(),
@@ -201,6 +264,9 @@ fn mounts(pool: &Pool) -> Vec<VolumeMount> {
         ..VolumeMount::default()
     };
     let mut mounts = Vec::new();
+    if has_data_parent(pool, env) {
+        mounts.push(mount(DATA_PARENT_VOLUME, DATA_PARENT, false));
+    }
     if pool.storage.is_some() {
         mounts.push(mount(VOLUME, DATA, false));
     }
@@ -209,12 +275,15 @@ fn mounts(pool: &Pool) -> Vec<VolumeMount> {
     if pool.tls.is_some() {
         mounts.push(mount("tls", TLS, true));
     }
+    if has_zone_file(pool, env) {
+        mounts.push(mount(pods::ZONE_VOLUME, ZONE_DIR, true));
+    }
     let secrets = pool.program.secrets.iter();
     mounts.extend(secrets.map(|secret| mount(secret.volume, secret.path, true)));
     mounts
 }
 
-fn volumes(pool: &Pool, config: &ConfigMap) -> Vec<Volume> {
+fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
     let mut volumes = vec![
         Volume {
             name: "config".into(),
@@ -224,15 +293,14 @@ fn volumes(pool: &Pool, config: &ConfigMap) -> Vec<Volume> {
             }),
             ..Volume::default()
         },
-        Volume {
-            name: "tmp".into(),
-            empty_dir: Some(EmptyDirVolumeSource {
-                size_limit: Some(Quantity("64Mi".into())),
-                medium: None,
-            }),
-            ..Volume::default()
-        },
+        empty_dir("tmp", "64Mi"),
     ];
+    if has_data_parent(pool, env) {
+        volumes.push(empty_dir(DATA_PARENT_VOLUME, "1Mi"));
+    }
+    if has_zone_file(pool, env) {
+        volumes.push(zone_volume());
+    }
     let tls = pool.tls.iter().map(|tls| ("tls", &tls.secret_name));
     let own = pool.program.secrets.iter();
     let own = own.map(|secret| (secret.volume, &secret.name));
@@ -247,6 +315,33 @@ fn volumes(pool: &Pool, config: &ConfigMap) -> Vec<Volume> {
         ..Volume::default()
     }));
     volumes
+}
+
+fn empty_dir(name: &str, size_limit: &str) -> Volume {
+    Volume {
+        name: name.into(),
+        empty_dir: Some(EmptyDirVolumeSource {
+            size_limit: Some(Quantity(size_limit.into())),
+            medium: None,
+        }),
+        ..Volume::default()
+    }
+}
+
+fn zone_volume() -> Volume {
+    let annotation = format!("metadata.annotations['{}']", pods::ZONE_ANNOTATION);
+    Volume {
+        name: pods::ZONE_VOLUME.into(),
+        downward_api: Some(DownwardAPIVolumeSource {
+            items: Some(vec![DownwardAPIVolumeFile {
+                path: ZONE_FILE.into(),
+                field_ref: Some(pod_field(&annotation)),
+                ..DownwardAPIVolumeFile::default()
+            }]),
+            default_mode: None,
+        }),
+        ..Volume::default()
+    }
 }
 
 fn probe(path: &str, period: i32, timeout: i32, failures: i32) -> Probe {

@@ -5,6 +5,7 @@ mod budgets;
 mod founding;
 mod runs;
 mod situation;
+mod spread;
 mod steps;
 mod told;
 mod volumes;

@@ -167,6 +167,7 @@ impl Situation {
             partition: 0,
             template: Template::Target,
             claim_size: None,
+            defers_anti_affinity: false,
         };
         let stage = Stage {
             pools: [(POOL.name.to_owned(), pool)].into(),
@@ -507,6 +508,7 @@ impl Situation {
             cluster_domain: "cluster.local".into(),
             default_image: "member:1".into(),
             operator_namespace: None,
+            platform: crate::Platform::Kubernetes,
         };
         Desired::of(resource, &env).unwrap()
     }
@@ -550,6 +552,17 @@ impl Situation {
             _ => None,
         });
         set.unwrap().containers[0].image.clone().unwrap()
+    }
+
+    /// Replaces the StatefulSet's spec and annotations with the decided ones.
+    pub fn apply_set(&mut self) {
+        let stage = self.decide().stage.unwrap();
+        for object in self.desired().build(&stage) {
+            if let Object::StatefulSet(set) = object {
+                self.set().spec = set.spec;
+                self.set().metadata.annotations = set.metadata.annotations;
+            }
+        }
     }
 
     /// What is decided for the StatefulSet.
