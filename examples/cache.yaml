@@ -20,6 +20,7 @@ spec:
   #replicas: 1
   #replication:
   #  acknowledge: Primary
+  # State all three values or none. Once storage is present, its omitted fields default to 10Gi and Retain.
   #storage:
   #  size: 1Gi
   #  retention:

@@ -33,6 +33,7 @@ spec:
   # through as the rules say.
   #mode: Standalone
   #replicas: 1
+  # State all three values or none. Once storage is present, its omitted fields default to 10Gi and Retain.
   #storage:
   #  size: 1Gi
   #  retention:

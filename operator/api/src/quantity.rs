@@ -3,6 +3,9 @@
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use schemars::{Schema, SchemaGenerator, json_schema};
 
+/// The `maxLength` of a size in a schema.
+pub const MAX_SIZE_CHARS: u64 = 24;
+
 const BILLION: u128 = 1_000_000_000;
 
 /// From the smallest to the largest.
@@ -97,7 +100,7 @@ fn scaled(digits: u128, exponent: i32) -> Option<u128> {
 
 /// The schema of a size. A string alone, not upstream's integer or string: CEL can compare it without a cast.
 pub(crate) fn size_schema(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "type": "string", "maxLength": 24 })
+    json_schema!({ "type": "string", "maxLength": MAX_SIZE_CHARS })
 }
 
 /// The schema of a map of quantities, without upstream's 3 KB of documentation.

@@ -99,7 +99,13 @@
   error: memory must be a quantity of at least 32Mi
 - case: memory that is none
   spec: { memory: plenty }
-  error: memory must be a quantity of at least 32Mi
+  error: memory must be a quantity with a valid unit
+- case: memory with the unit of redis.conf
+  spec: { memory: 1gb }
+  error: write 1Gi, not 1gb
+- case: a volume size with a wrong unit
+  spec: { storage: { size: 10GB } }
+  error: write 10Gi, not 10gb or 10GB
 - case: values that do not fit
   spec: { memory: 64Mi, limits: { maxValueBytes: 33554432 } }
   error: memory must hold 4 values of limits.maxValueBytes

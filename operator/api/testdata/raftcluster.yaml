@@ -122,13 +122,13 @@
   error: version must be letters, digits
 - case: a size that is none
   spec: { storage: { size: large } }
-  error: storage.size must be a quantity of at least 512Mi
+  error: storage.size must be a quantity with a valid unit
 - case: a size too small
   spec: { storage: { size: 511Mi } }
   error: storage.size must be a quantity of at least 512Mi
 - case: a negative size
   spec: { storage: { size: -10Gi } }
-  error: storage.size must be a quantity of at least 512Mi
+  error: storage.size must be a quantity
 - case: an empty class
   spec: { storage: { storageClassName: "" } }
   error: storage.storageClassName must be the name of a StorageClass

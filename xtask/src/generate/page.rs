@@ -7,7 +7,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, CustomResourceDefinitionVersion, JSONSchemaProps,
     JSONSchemaPropsOrArray,
 };
-use quorate_plan::{AnyKind, forbidden_overrides};
+use quorate_plan::{AnyKind, ConditionalDefault, conditional_defaults, forbidden_overrides};
 
 /// The page, in Markdown.
 pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, mark: &str) -> Result<String> {
@@ -38,6 +38,7 @@ pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, mark: &str) -> Res
         crd.spec.group, version.name, names.plural
     )?;
     columns(&mut page, version)?;
+    let conditional = conditional_defaults(crd);
     for (part, title) in [("spec", "Spec"), ("status", "Status")] {
         let part_schema = schema
             .properties
@@ -47,7 +48,7 @@ pub fn of(kind: &dyn AnyKind, crd: &CustomResourceDefinition, mark: &str) -> Res
             .map(|(_, schema)| schema);
         let part_schema = part_schema.with_context(|| format!("a CRD has a {part}"))?;
         let mut rows = Vec::new();
-        fields(part, part_schema, &mut rows);
+        fields(part, part_schema, &conditional, &mut rows);
         writeln!(
             page,
             "## {title}\n\n| field | type | default | |\n|---|---|---|---|"
@@ -81,7 +82,12 @@ fn columns(page: &mut String, version: &CustomResourceDefinitionVersion) -> Resu
 }
 
 /// A row per field, parents before children.
-fn fields(path: &str, schema: &JSONSchemaProps, rows: &mut Vec<String>) {
+fn fields(
+    path: &str,
+    schema: &JSONSchemaProps,
+    conditional: &[ConditionalDefault],
+    rows: &mut Vec<String>,
+) {
     let mut properties: Vec<_> = schema.properties.iter().flatten().collect();
     properties.sort_by_key(|(name, _)| *name);
     for (name, property) in properties {
@@ -92,10 +98,15 @@ fn fields(path: &str, schema: &JSONSchemaProps, rows: &mut Vec<String>) {
             .flatten()
             .any(|required| required == name);
         let children = property.properties.is_some();
-        let default = match &property.default {
-            // Of an object the fields say it.
-            Some(default) if !children => format!("`{}`", default.0),
-            None if required => "required".into(),
+        let two_defaults = conditional.iter().find(|it| it.field == path);
+        let default = match (two_defaults, &property.default) {
+            (Some(it), _) => format!(
+                "`{}` without `{}`, `{}` with it",
+                it.block_omitted, it.block, it.block_stated
+            ),
+            // An object's default is shown on its fields.
+            (None, Some(default)) if !children => format!("`{}`", default.0),
+            (None, None) if required => "required".into(),
             _ => String::new(),
         };
         rows.push(format!(
@@ -103,9 +114,9 @@ fn fields(path: &str, schema: &JSONSchemaProps, rows: &mut Vec<String>) {
             type_of(property),
             describe(property)
         ));
-        fields(&path, property, rows);
+        fields(&path, property, conditional, rows);
         if let Some(JSONSchemaPropsOrArray::Schema(item)) = &property.items {
-            fields(&format!("{path}[]"), item, rows);
+            fields(&format!("{path}[]"), item, conditional, rows);
         }
     }
 }

@@ -54,10 +54,16 @@ pub const TLS_STAYS: Rule = (
     "tls cannot be switched on or off on a living cache in mode Cluster: make a new one, and fill it (tls.secretName may change)",
 );
 
+/// Separate from the minimum, so that a wrong unit is not reported as too little memory.
+pub const MEMORY_IS_A_QUANTITY: Rule = (
+    "isQuantity(self)",
+    "memory must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 1Gi, not 1gb or 1GB",
+);
+
 /// The engine's own tables need some.
 pub const MEMORY_SUFFICES: Rule = (
-    "isQuantity(self) && quantity(self).compareTo(quantity('32Mi')) >= 0",
-    "memory must be a quantity of at least 32Mi, as 1Gi: tables and connections take their part of it",
+    "!isQuantity(self) || quantity(self).compareTo(quantity('32Mi')) >= 0",
+    "memory must be a quantity of at least 32Mi, as 1Gi or 512Mi (512m is half a byte): tables and connections use part of it",
 );
 
 /// Of a key that nobody asks for none is hot.
@@ -141,14 +147,15 @@ pub struct CacheSpec {
     /// When a write counts, in mode `Cluster`.
     #[serde(default)]
     pub replication: Replication,
-    /// The volume of each member, in mode `Cluster`: who holds what is kept there, and no keys are.
+    /// The volume of each member in mode `Cluster`. It holds the slot map and no keys.
+    /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
     #[serde(default = "default_storage")]
     pub storage: Storage,
     /// What each member may take, with every overhead: beyond it keys go, by `eviction`. Its pod asks its node for an eighth
     /// and 64Mi more, for the program itself.
     #[serde(default = "default_memory")]
     #[schemars(schema_with = "crate::quantity::size_schema")]
-    #[x_kube(validation = MEMORY_SUFFICES)]
+    #[x_kube(validation = MEMORY_IS_A_QUANTITY, validation = MEMORY_SUFFICES)]
     pub memory: Quantity,
     /// Which keys go when room is needed.
     #[serde(default)]

@@ -6,9 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, attach};
 
+/// Separate from the minimum, so that a wrong unit is not reported as a small size.
+pub const SIZE_IS_A_QUANTITY: Rule = (
+    "isQuantity(self.size)",
+    "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB",
+);
+
 /// A log, the snapshot that cuts it and the free-space reserve must fit together.
 pub const SIZE_SUFFICES: Rule = (
-    "isQuantity(self.size) && quantity(self.size).compareTo(quantity('512Mi')) >= 0",
+    "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0",
     "storage.size must be a quantity of at least 512Mi, as 10Gi: the log, a snapshot and the reserve of free space must fit",
 );
 
@@ -81,6 +87,12 @@ impl Default for Storage {
 fn rules(schema: &mut schemars::Schema) {
     attach(
         schema,
-        &[SIZE_SUFFICES, SIZE_GROWS, CLASS_IS_A_NAME, CLASS_IS_FIXED],
+        &[
+            SIZE_IS_A_QUANTITY,
+            SIZE_SUFFICES,
+            SIZE_GROWS,
+            CLASS_IS_A_NAME,
+            CLASS_IS_FIXED,
+        ],
     );
 }

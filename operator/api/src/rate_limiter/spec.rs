@@ -95,8 +95,8 @@ pub struct RateLimiterSpec {
     #[serde(default = "default_replicas")]
     #[x_kube(validation = REPLICAS)]
     pub replicas: i32,
-    /// The volume of each member, in mode `Cluster`: whose a counter is is kept there, and what was counted for limits of more than
-    /// an hour.
+    /// The volume of each member in mode `Cluster`. It holds counter ownership and the counters of limits longer than an hour.
+    /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
     #[serde(default = "default_storage")]
     pub storage: Storage,
     /// Who is limited, and how; without this, each address (`remote_address`) to 100 requests a second. Members take changes in
