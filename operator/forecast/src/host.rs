@@ -6,6 +6,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{OwnerReference, Time};
 use quorate_engine::{Failure, Host, Key, Snapshot};
 use quorate_plan::{
     Action, Answer, AnyKind, Env, Event, Object, Observed, co_owner_reference, is_analysed,
+    owner_reference,
 };
 use quorate_wire::{GroupRequest, MemberRequest};
 use serde_json::Value;
@@ -116,11 +117,17 @@ impl Host for Imagined<'_> {
         match action {
             Action::DeletePod { name, .. } => self.world.take(name, &why),
             Action::MarkClaim {
-                name, annotations, ..
+                name,
+                annotations,
+                owned,
+                ..
             } => {
+                let owner = owned.then(|| owner_reference(&api.resource));
+                let owner = owner.and_then(|owner| serde_json::from_value(owner).ok());
                 if let Some(claim) = api.claims.get_mut(name) {
                     let marks = claim.metadata.annotations.get_or_insert_default();
                     marks.extend(annotations.clone());
+                    claim.metadata.owner_references = owner.map(|owner| vec![owner]);
                 }
             }
             Action::GrowClaim { name, size, .. } => {

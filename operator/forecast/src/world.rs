@@ -185,6 +185,7 @@ impl World {
             self.members.step(&mut self.rng)?;
         }
         self.report();
+        let is_new = self.api.pods.is_empty() && self.api.resource["status"]["stable"].is_null();
         for set in self.api.sets.keys().cloned().collect::<Vec<_>>() {
             let before: BTreeSet<_> = self.api.pods.keys().cloned().collect();
             let deleted = self.api.control(&set, self.now)?;
@@ -193,9 +194,14 @@ impl World {
                 self.take(&pod, &why);
             }
             let after: Vec<_> = self.api.pods.keys().cloned().collect();
+            // Before the first pods exist, the status only says what the operator waits for.
+            let why = match is_new {
+                true => "the resource is new",
+                false => &why,
+            };
             for pod in after.iter().filter(|pod| !before.contains(*pod)) {
                 if !self.restarting.remove(pod) {
-                    self.tell(Doing::Start, Some(pod), &why);
+                    self.tell(Doing::Start, Some(pod), why);
                 }
             }
         }

@@ -42,10 +42,17 @@ pub fn roll(crew: &dyn Crew<'_>) -> Step {
             "the new revision is published, and fenced off",
         );
     }
+    if view.replicas().is_none() {
+        let has_run = view.lacks_set() || view.old.is_some_and(|old| old.stable.is_some());
+        return match has_run {
+            true => Step::waits(Reason::REPAIRING, "recreating the missing StatefulSet"),
+            false => Step::waits(Reason::FORMING, "creating the StatefulSet"),
+        };
+    }
     if view.replicas() != Some(view.base(crew.floor()).replicas) {
         return Step::waits(
             Reason::REPAIRING,
-            "the number of pods was changed by another hand, and is put back",
+            "restoring the StatefulSet's replica count, which was changed outside the operator",
         );
     }
     match highest_outdated(view) {
