@@ -120,7 +120,8 @@ pub(crate) enum Command {
 
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
-    /// Resources to run, as YAML or JSON; `-` is standard input. Without any, what the folder holds already.
+    /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all. Without
+    /// any, the resources of the state folder run.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1..)]
     pub files: Vec<PathBuf>,
     /// The binary that an image stands for; may be given often. An image without an entry is the kind's own binary,
@@ -235,14 +236,14 @@ pub(crate) struct ObjectArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct ApplyArgs {
-    /// Resources, as YAML or JSON; `-` is standard input.
+    /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1.., required = true)]
     pub files: Vec<PathBuf>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct PlanArgs {
-    /// Resources, as YAML or JSON; `-` is standard input.
+    /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1.., required = true)]
     pub files: Vec<PathBuf>,
     /// Shows every line of new objects too.
@@ -294,7 +295,7 @@ pub(crate) struct DeleteArgs {
     pub kind: Option<String>,
     /// Which.
     pub names: Vec<String>,
-    /// What these files name, as YAML or JSON; `-` is standard input.
+    /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1..)]
     pub files: Vec<PathBuf>,
     /// Where they live.

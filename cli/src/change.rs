@@ -8,13 +8,13 @@ use serde_json::Value;
 
 use crate::args::{ApplyArgs, DeleteArgs, ScaleArgs};
 use crate::get::{one, target};
-use crate::manifest;
+use crate::manifest::{self, label};
 
 /// So long a deletion goes without a word.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 pub(crate) async fn apply(control: &Control, args: &ApplyArgs) -> anyhow::Result<()> {
-    let (documents, mut tally) = manifest::read(&args.files).tallied(0);
+    let (documents, mut tally) = manifest::read(&args.files)?.warn().tallied(0);
     for document in &documents {
         let label = label(document);
         match control.apply(document).await {
@@ -27,16 +27,6 @@ pub(crate) async fn apply(control: &Control, args: &ApplyArgs) -> anyhow::Result
         }
     }
     tally.end("applied")
-}
-
-/// KIND/NAME of a document.
-pub(crate) fn label(document: &Value) -> String {
-    let kind = document["kind"].as_str().unwrap_or_default();
-    let kind = sorts()
-        .named(kind)
-        .map_or(kind, |resource| resource.singular.as_str());
-    let name = document["metadata"]["name"].as_str().unwrap_or("?");
-    format!("{kind}/{name}")
 }
 
 /// Prints what changed; what will be missed, to standard error.
@@ -60,7 +50,7 @@ pub(crate) async fn scale(control: &Control, args: &ScaleArgs) -> anyhow::Result
 }
 
 pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Result<()> {
-    let manifest = manifest::read(&args.files);
+    let manifest = manifest::read(&args.files)?;
     let mut targets = Vec::new();
     if let Some(kind) = &args.kind {
         let (resource, inline) = target(kind, None)?;
@@ -78,10 +68,10 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
     for document in &documents {
         let metadata = &document["metadata"];
         let namespace = metadata["namespace"].as_str().unwrap_or(&args.namespace);
-        match (sorts().writable(document), metadata["name"].as_str()) {
-            (Ok(resource), Some(name)) => targets.push((resource, namespace, name)),
-            (Ok(_), None) => tally.fault(format!("{}: metadata.name is missing", label(document))),
-            (Err(error), _) => tally.fault(format!("{}: {error}", label(document))),
+        let name = metadata["name"].as_str().unwrap_or_default();
+        match sorts().writable(document) {
+            Ok(resource) => targets.push((resource, namespace, name)),
+            Err(error) => tally.fault(format!("{}: {error}", label(document))),
         }
     }
     for (resource, namespace, name) in targets {

@@ -1,220 +1,206 @@
-//! Resources from files.
+//! Reads and validates the manifests of every command. See docs/manifests.md.
 
-use std::io::Read;
+mod input;
+mod yaml;
+
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
+use quorate_local::{Schemas, sorts};
 use serde_json::Value;
 
-use crate::tally::Tally;
+use crate::tally::{Tally, shorten};
 
-/// What files hold.
+/// The most input that one command reads, over all its files.
+const MAX_BYTES: usize = 8 << 20;
+/// The most documents that one command reads. Each item of a list counts as one.
+const MAX_DOCUMENTS: usize = 5_000;
+
+const LIST_FIELDS: [&str; 4] = ["apiVersion", "items", "kind", "metadata"];
+
+/// The contents of a command's files.
 #[derive(Debug, Default)]
 pub(crate) struct Manifest {
-    /// Every document of every file, lists taken apart, in their order.
+    /// The valid documents in order, with lists flattened and without Namespaces.
     pub documents: Vec<Value>,
-    /// Why files, or documents in them, are none.
+    /// One error for each unreadable file and each invalid document.
     pub faults: Vec<String>,
+    /// Defaults that may surprise. They matter only to commands that apply the documents.
+    pub warnings: Vec<String>,
 }
 
-/// Reads every file. A document that cannot be read is a fault, and the next one is read.
-pub(crate) fn read(files: &[PathBuf]) -> Manifest {
-    let mut manifest = Manifest::default();
-    for file in files {
-        if let Err(error) = manifest.take(file) {
-            manifest.faults.push(format!("{error:#}"));
-        }
+/// Reads files and directories. An invalid document is recorded as a fault, and reading continues.
+///
+/// # Errors
+/// When the input exceeds a limit. The command then uses none of it.
+pub(crate) fn read(paths: &[PathBuf]) -> anyhow::Result<Manifest> {
+    let mut reader = Reader::default();
+    for path in paths {
+        reader.read_path(path)?;
     }
-    manifest
+    Ok(reader.manifest)
+}
+
+/// KIND/NAME of a document.
+pub(crate) fn label(document: &Value) -> String {
+    let kind = document["kind"].as_str().unwrap_or_default();
+    let kind = sorts()
+        .named(kind)
+        .map_or(kind, |resource| resource.singular.as_str());
+    match document["metadata"]["name"].as_str() {
+        Some(name) => format!("{kind}/{name}"),
+        None => kind.to_owned(),
+    }
 }
 
 impl Manifest {
-    /// The documents, and the tally of what is asked for in them and of so many others; what is no document has failed already.
+    /// Prints the warnings.
+    pub fn warn(self) -> Self {
+        self.warnings.iter().for_each(|text| crate::warn(text));
+        self
+    }
+
+    /// The documents, and a tally for them and `others` more requests, in which the faults have already failed.
     pub fn tallied(self, others: usize) -> (Vec<Value>, Tally) {
         let mut tally = Tally::of(others + self.documents.len() + self.faults.len());
         self.faults.into_iter().for_each(|words| tally.fault(words));
         (self.documents, tally)
     }
+}
 
-    fn take(&mut self, file: &Path) -> anyhow::Result<()> {
-        let text = text_of(file).with_context(|| format!("cannot read {}", file.display()))?;
-        let before = self.documents.len() + self.faults.len();
-        for piece in pieces(&text) {
-            match parse(piece) {
-                Ok(found) => {
-                    for document in found {
-                        if document["kind"].is_string() && document["apiVersion"].is_string() {
-                            self.documents.push(document);
-                        } else {
-                            self.faults.push(format!(
-                                "{}: a resource must say apiVersion and kind",
-                                file.display()
-                            ));
-                        }
-                    }
-                }
-                Err(error) => {
-                    let name = first_line(piece);
-                    self.faults.push(format!(
-                        "{} is no YAML where it begins with `{name}`: {error}",
-                        file.display()
-                    ));
-                }
-            }
+#[derive(Default)]
+struct Reader {
+    manifest: Manifest,
+    schemas: Schemas,
+    bytes: usize,
+    /// Documents counted against the limit, including empty ones.
+    documents: usize,
+    /// Valid documents and faults so far.
+    found: usize,
+}
+
+impl Reader {
+    fn read_path(&mut self, path: &Path) -> anyhow::Result<()> {
+        let before = self.found;
+        match input::files(path) {
+            Ok(files) => files.iter().try_for_each(|file| self.read_file(file))?,
+            Err(error) => self.fault(&format!("{error:#}")),
         }
-        let after = self.documents.len() + self.faults.len();
-        ensure!(after > before, "{} holds no resource", file.display());
+        if self.found == before {
+            self.fault(&format!("{} holds no resource", input::name(path)));
+        }
         Ok(())
     }
-}
 
-/// The documents of a text. A line that begins with `---` begins the next one wherever it stands, so that one that does
-/// not parse does not take the others with it.
-fn pieces(text: &str) -> Vec<&str> {
-    let mut starts = vec![0];
-    let mut at = 0;
-    for line in text.split_inclusive('\n') {
-        let marker = line.strip_prefix("---");
-        if at > 0
-            && marker.is_some_and(|rest| rest.trim().is_empty() || rest.starts_with([' ', '\t']))
-        {
-            starts.push(at);
-        }
-        at += line.len();
-    }
-    starts.push(text.len());
-    starts
-        .windows(2)
-        .map(|ends| &text[ends[0]..ends[1]])
-        .collect()
-}
-
-fn first_line(piece: &str) -> &str {
-    let mut lines = piece.lines().map(str::trim);
-    lines
-        .find(|line| !line.is_empty() && !line.starts_with(['-', '#']))
-        .unwrap_or_default()
-}
-
-fn text_of(file: &Path) -> std::io::Result<String> {
-    if file == Path::new("-") {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text)?;
-        return Ok(text);
-    }
-    std::fs::read_to_string(file)
-}
-
-/// The parser gives up where more than some 30 comments follow one another, as in our examples without the field that
-/// stands above them. It knows by then that they are comments, and not lines of a text: they go, and it begins anew.
-fn values(text: &str) -> Result<Vec<Value>, serde_saphyr::Error> {
-    const SEEN: usize = 30;
-    let mut lines: Vec<&str> = text.split('\n').collect();
-    loop {
-        let error = match serde_saphyr::from_multiple(&lines.join("\n")) {
-            Ok(values) => return Ok(values),
-            Err(error) if !error.to_string().contains("buffered comments") => return Err(error),
-            Err(error) => error,
-        };
-        let at = error.location().map_or(0, |at| at.line() as usize);
-        let comments = lines.iter_mut().take(at).rev();
-        let comments = comments
-            .take_while(|line| line.trim().is_empty() || line.trim_start().starts_with('#'))
-            .filter(|line| !line.trim().is_empty());
-        let removed = comments.take(SEEN).map(|line| *line = "").count();
-        if removed == 0 {
-            return Err(error);
+    fn read_file(&mut self, file: &Path) -> anyhow::Result<()> {
+        let name = input::name(file);
+        let bytes = input::read(file, MAX_BYTES - self.bytes + 1);
+        self.bytes += bytes.as_ref().map_or(0, Vec::len);
+        ensure!(
+            self.bytes <= MAX_BYTES,
+            "{name}: the input exceeds the limit of {} MiB per command; split it over several commands",
+            MAX_BYTES >> 20
+        );
+        let text = bytes.map_err(anyhow::Error::from);
+        match text.and_then(|bytes| input::decode(&bytes)) {
+            Ok(text) => self.read_text(&name, &text).context(name),
+            Err(error) => {
+                self.fault(&format!("cannot read {name}: {error}"));
+                Ok(())
+            }
         }
     }
+
+    fn read_text(&mut self, name: &str, text: &str) -> anyhow::Result<()> {
+        let chunks = yaml::split(text, MAX_DOCUMENTS + 1);
+        self.count(chunks.len())?;
+        for chunk in chunks {
+            match chunk.parse() {
+                Ok(values) => {
+                    let place = format!("{name}, document at line {}", chunk.line());
+                    self.count(values.len().saturating_sub(1))?;
+                    for value in values {
+                        self.add(&place, value)?;
+                    }
+                }
+                Err(error) => self.fault(&format!("{name}:{error}")),
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a document, or the items of a list.
+    fn add(&mut self, place: &str, mut value: Value) -> anyhow::Result<()> {
+        let is_list = |kind: &str| kind.ends_with("List");
+        if !value["kind"].as_str().is_some_and(is_list) {
+            self.add_resource(place, value);
+            return Ok(());
+        }
+        let mut fields = value.as_object().into_iter().flat_map(|it| it.keys());
+        let unknown = fields.find(|it| !LIST_FIELDS.contains(&it.as_str()));
+        match (unknown.cloned(), value["items"].take()) {
+            (Some(field), _) => self.fault(&format!(
+                "{place}: {field}: unknown field; a list has {}",
+                LIST_FIELDS.join(", ")
+            )),
+            (None, Value::Array(items)) => {
+                self.count(items.len().saturating_sub(1))?;
+                for (index, item) in items.into_iter().enumerate() {
+                    self.add_resource(&format!("{place}, items[{index}]"), item);
+                }
+            }
+            (None, _) => self.fault(&format!("{place}: a list must have items")),
+        }
+        Ok(())
+    }
+
+    fn add_resource(&mut self, place: &str, document: Value) {
+        if let Err(cause) = check_type(&document) {
+            return self.fault(&format!("{place}: {cause}"));
+        }
+        let label = label(&document);
+        let errors = self.schemas.errors(&document);
+        if !errors.is_empty() {
+            return self.fault(&format!("{place}: {label}: {}", errors.join("; ")));
+        }
+        self.found += 1;
+        if document["apiVersion"] == "v1" && document["kind"] == "Namespace" {
+            return crate::warn(&format!(
+                "{label} is skipped: this host neither creates nor deletes namespaces, and every namespace can be used"
+            ));
+        }
+        let warnings = self.schemas.warnings(&document).into_iter();
+        let warnings = warnings.map(|text| format!("{label}: {text}"));
+        self.manifest.warnings.extend(warnings);
+        self.manifest.documents.push(document);
+    }
+
+    fn count(&mut self, documents: usize) -> anyhow::Result<()> {
+        self.documents += documents;
+        ensure!(
+            self.documents <= MAX_DOCUMENTS,
+            "the input exceeds the limit of {MAX_DOCUMENTS} documents per command; split it over several commands"
+        );
+        Ok(())
+    }
+
+    fn fault(&mut self, text: &str) {
+        self.found += 1;
+        self.manifest.faults.push(shorten(text));
+    }
 }
 
-fn parse(text: &str) -> anyhow::Result<Vec<Value>> {
-    let documents = values(text).map_err(|error| anyhow::anyhow!("{error}"))?;
-    let mut flat = Vec::new();
-    for document in documents {
-        let list = document["kind"]
-            .as_str()
-            .is_some_and(|kind| kind.ends_with("List"));
-        match (list, document) {
-            (true, Value::Object(mut fields)) => match fields.remove("items") {
-                Some(Value::Array(items)) => flat.extend(items),
-                _ => bail!("a list must have items"),
-            },
-            (_, Value::Null) => {}
-            (_, document) => flat.push(document),
-        }
+fn check_type(document: &Value) -> Result<(), String> {
+    if !document.is_object() {
+        let cause = "a resource must be a mapping with apiVersion and kind; put several in a `kind: List`, or `---` between them";
+        return Err(cause.to_owned());
     }
-    Ok(flat)
+    let required = ["apiVersion", "kind"];
+    match required.iter().find(|field| !document[field].is_string()) {
+        Some(field) => Err(format!("{field} is missing or not a string")),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn any_number_of_comments_may_follow_one_another() {
-        let comments = "  # one\n\n  #two: 2\n".repeat(100);
-        let text = format!("a:\n{comments}  b: |\n    # text\n{comments}\n");
-        let parsed = parse(&text).unwrap();
-        assert!(parsed[0]["a"]["b"].as_str().unwrap().starts_with("# text"));
-        let ends = format!("a:\n{comments}  b: |\n    text\n");
-        assert_eq!(parse(&ends).unwrap()[0]["a"]["b"], "text\n");
-        let refused = parse(&format!("a:\n{comments}  b: [\n")).unwrap_err();
-        assert!(!refused.to_string().contains("comments"), "{refused}");
-    }
-
-    #[test]
-    fn documents_and_lists_are_taken_apart() {
-        let documents =
-            parse("a: 1\n---\n# nothing\n---\nkind: List\nitems:\n- a: 2\n- a: 3\n").unwrap();
-        let numbers: Vec<_> = documents
-            .iter()
-            .filter_map(|document| document["a"].as_i64())
-            .collect();
-        assert_eq!(numbers, [1, 2, 3]);
-        assert_eq!(parse(r#"{"a": 4}"#).unwrap()[0]["a"], 4);
-        assert!(parse("a: [").is_err());
-    }
-
-    #[test]
-    fn a_file_without_a_resource_is_an_error_that_names_it() {
-        let temp = tempfile::tempdir().unwrap();
-        let file = temp.path().join("x.yaml");
-        for (text, error) in [
-            ("", "holds no resource"),
-            ("a: 1", "must say apiVersion and kind"),
-            ("a: [", "is no YAML"),
-        ] {
-            std::fs::write(&file, text).unwrap();
-            let said = read(std::slice::from_ref(&file)).faults.join("; ");
-            assert!(said.contains(error) && said.contains("x.yaml"), "{said}");
-        }
-    }
-
-    #[test]
-    fn a_bad_document_does_not_take_the_others_with_it() {
-        let temp = tempfile::tempdir().unwrap();
-        let file = temp.path().join("x.yaml");
-        let good = |name: &str| format!("apiVersion: v1\nkind: K\nname: {name}\n");
-        let text = format!(
-            "---\n{}---\nb: [\n--- # a comment\na: 1\n---\n{}",
-            good("a"),
-            good("c")
-        );
-        std::fs::write(&file, text).unwrap();
-        let missing = temp.path().join("y.yaml");
-        let manifest = read(&[missing, file]);
-        let names: Vec<_> = manifest
-            .documents
-            .iter()
-            .map(|document| &document["name"])
-            .collect();
-        assert_eq!(names, ["a", "c"]);
-        assert_eq!(manifest.faults.len(), 3, "{:?}", manifest.faults);
-        assert!(
-            manifest.faults[1].contains("`b: [`"),
-            "{:?}",
-            manifest.faults
-        );
-    }
-}
+mod tests;

@@ -1,22 +1,24 @@
 //! `quorate plan`.
 
-use quorate_local::{Act, Changed, Control, ControlError, Doing, Forecast, from_nothing};
+use quorate_local::{Act, Changed, Control, ControlError, Doing, Forecast, from_nothing, sorts};
 use serde_json::Value;
 
 use crate::args::PlanArgs;
-use crate::change::label;
-use crate::manifest;
+use crate::manifest::{self, label};
 
 pub(crate) async fn plan(control: Option<&Control>, args: &PlanArgs) -> anyhow::Result<()> {
-    let (documents, mut tally) = manifest::read(&args.files).tallied(0);
+    let (documents, mut tally) = manifest::read(&args.files)?.warn().tallied(0);
     for document in &documents {
         let label = label(document);
         match told(control, document).await {
             Ok((forecast, beside)) => {
                 println!("{label}{beside}");
-                for line in lines(&forecast, args.whole) {
-                    println!("{line}");
-                }
+                let sort = sorts().of_object(document);
+                let lines = match sort.is_some_and(|sort| sort.custom.is_some()) {
+                    true => lines(&forecast, args.whole),
+                    false => object_lines(&forecast, args.whole),
+                };
+                println!("{}", lines.join("\n"));
             }
             Err(error) => tally.fault(format!("{label}: {error}")),
         }
@@ -39,7 +41,7 @@ async fn told(
     Ok((from_nothing(document)?, beside))
 }
 
-fn lines(forecast: &Forecast, whole: bool) -> Vec<String> {
+fn object_lines(forecast: &Forecast, whole: bool) -> Vec<String> {
     let mut lines = vec!["  objects:".to_owned()];
     for changed in &forecast.objects {
         lines.extend(of_object(changed, whole));
@@ -47,6 +49,11 @@ fn lines(forecast: &Forecast, whole: bool) -> Vec<String> {
     if forecast.objects.is_empty() {
         lines.push("    stay as they are".to_owned());
     }
+    lines
+}
+
+fn lines(forecast: &Forecast, whole: bool) -> Vec<String> {
+    let mut lines = object_lines(forecast, whole);
     lines.push("  members:".to_owned());
     let acts = forecast
         .acts

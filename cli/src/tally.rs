@@ -2,6 +2,33 @@
 
 use anyhow::bail;
 
+/// How many errors a command prints.
+const MAX_SHOWN: usize = 20;
+/// How many characters of an error are kept at each of its ends.
+const KEPT_CHARS: usize = 500;
+
+/// Removes the middle of a long error, which may quote the input.
+pub(crate) fn shorten(text: &str) -> String {
+    let head = text.char_indices().nth(KEPT_CHARS);
+    let tail = text.char_indices().nth_back(KEPT_CHARS);
+    match head.zip(tail) {
+        Some(((head, _), (tail, _))) if head < tail => {
+            format!("{} [...] {}", &text[..head], &text[tail..])
+        }
+        _ => text.to_owned(),
+    }
+}
+
+/// The first errors, one per line, and how many more there are.
+pub(crate) fn summary(faults: &[String]) -> String {
+    let shown = faults.iter().take(MAX_SHOWN);
+    let mut lines: Vec<_> = shown.map(|fault| shorten(fault)).collect();
+    if faults.len() > MAX_SHOWN {
+        lines.push(format!("and {} more errors", faults.len() - MAX_SHOWN));
+    }
+    lines.join("\n")
+}
+
 /// What became of them so far.
 #[derive(Debug)]
 pub(crate) struct Tally {
@@ -20,7 +47,8 @@ impl Tally {
 
     /// One failed. The only one is told by [`Tally::end`].
     pub fn fault(&mut self, words: String) {
-        if self.of > 1 {
+        let words = shorten(&words);
+        if self.of > 1 && self.faults.len() < MAX_SHOWN {
             eprintln!("quorate: {words}");
         }
         self.faults.push(words);
@@ -31,6 +59,10 @@ impl Tally {
         match (self.of, self.faults.as_slice()) {
             (_, []) => Ok(()),
             (1, [only]) => bail!("{only}"),
+            (of, faults) if faults.len() > MAX_SHOWN => bail!(
+                "{} of {of} were not {done}; the first {MAX_SHOWN} errors are shown",
+                faults.len()
+            ),
             (of, faults) => bail!("{} of {of} were not {done}", faults.len()),
         }
     }
@@ -50,5 +82,7 @@ mod tests {
         assert_eq!(end(3, 0), Ok(()));
         assert_eq!(end(1, 1), Err("fault 0".to_owned()));
         assert_eq!(end(3, 1), Err("1 of 3 were not applied".to_owned()));
+        let many = "21 of 30 were not applied; the first 20 errors are shown";
+        assert_eq!(end(30, 21), Err(many.to_owned()));
     }
 }

@@ -20,6 +20,7 @@ use crate::live::Screen;
 use crate::manifest::{self, Manifest};
 use crate::observe::{self, Observer};
 use crate::state_path;
+use crate::tally::{shorten, summary};
 use crate::undo::undo;
 
 const REFRESH: Duration = Duration::from_millis(500);
@@ -28,11 +29,13 @@ const REFRESH: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(5);
 
 pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
-    let Manifest { documents, faults } = manifest::read(&args.files);
+    let Manifest {
+        documents, faults, ..
+    } = manifest::read(&args.files)?.warn();
     ensure!(
         faults.is_empty() || !documents.is_empty(),
         "{}",
-        faults.join("; ")
+        summary(&faults)
     );
     let images = images(args.images)?;
     args.observe.map_or(Ok(()), observe::check)?;
@@ -57,7 +60,17 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             launcher,
             documents,
         },
-    )?;
+    )
+    .map_err(|error| {
+        summary(&faults)
+            .lines()
+            .for_each(|line| eprintln!("quorate: {line}"));
+        let text = error.to_string();
+        match shorten(&text) {
+            short if short != text => anyhow::anyhow!(short),
+            _ => error,
+        }
+    })?;
     ensure!(
         !up.node().resources().is_empty(),
         "nothing to run: {} holds no resource; name one with -f FILE (`quorate example KIND` prints one)",
@@ -66,7 +79,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
 
     let mut keyboard = Keyboard::open();
     let mut screen = Screen::new(keyboard.is_there());
-    for words in &faults {
+    for words in summary(&faults).lines() {
         screen.say(&format!("refused: {words}"));
     }
     let refused = [faults.as_slice(), up.refused()].concat();
@@ -101,7 +114,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let hear = |screen: &mut Screen, notice: &Notice| {
         if args.verbose || !notice.detail {
-            screen.step(&notice.text);
+            screen.step(&shorten(&notice.text));
         }
     };
     let failed = loop {
@@ -158,7 +171,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             ensure!(
                 refused.is_empty(),
                 "of the files this was refused: {}",
-                refused.join("; ")
+                summary(&refused)
             );
             Ok(())
         }

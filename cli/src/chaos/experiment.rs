@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 use super::expected::Expected;
 
 const API_VERSION: &str = "chaos-mesh.org/v1alpha1";
+const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 
 /// What is done to whom, and what is to come of it.
 #[derive(Debug)]
@@ -111,6 +112,13 @@ impl Experiment {
             let what = what.trim_end();
             bail!("{what} cannot be had on this machine: {why}. Chaos Mesh has it on Kubernetes");
         }
+        let mut fields = document.as_object().into_iter().flat_map(Map::keys);
+        if let Some(unknown) = fields.find(|name| !FIELDS.contains(&name.as_str())) {
+            bail!(
+                "{unknown}: unknown field; the fields here are {}",
+                FIELDS.join(", ")
+            );
+        }
         let metadata = &document["metadata"];
         let annotation = |name: &str| {
             let value = &metadata["annotations"][format!("quorate.dev/expected-{name}")];
@@ -129,7 +137,7 @@ impl Experiment {
             methods,
             delay,
             errno,
-        } = serde_json::from_value(Value::Object(spec)).context("spec")?;
+        } = serde_path_to_error::deserialize(Value::Object(spec)).context("spec")?;
         let namespace = metadata["namespace"].as_str().unwrap_or("default");
         for choice in std::iter::once(&mut victims).chain(target.as_mut()) {
             let namespaces = &mut choice.selector.namespaces;
@@ -196,15 +204,18 @@ fn lacking(kind: &str, action: &str) -> Option<&'static str> {
 }
 
 /// What says who they are, taken out of the rest.
-fn victims(spec: &mut Map<String, Value>) -> serde_json::Result<Choice> {
+fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<Choice> {
     let fields = ["mode", "value", "selector"].into_iter();
     let fields = fields.filter_map(|name| spec.remove_entry(name));
-    serde_json::from_value(Value::Object(fields.collect()))
+    Ok(serde_path_to_error::deserialize(Value::Object(
+        fields.collect(),
+    ))?)
 }
 
 fn time(text: &str) -> anyhow::Result<Duration> {
-    let time: SignedDuration = text.parse()?;
-    Ok(time.try_into()?)
+    let time = text.parse::<SignedDuration>().ok();
+    time.and_then(|time| time.try_into().ok())
+        .with_context(|| format!("`{text}` is not a duration; write it as 300ms, 20s or 1h30m"))
 }
 
 impl Choice {
@@ -337,7 +348,7 @@ mod tests {
         for folder in std::fs::read_dir(FILES).unwrap() {
             for file in std::fs::read_dir(folder.unwrap().path()).unwrap() {
                 let file = file.unwrap().path();
-                let manifest = crate::manifest::read(std::slice::from_ref(&file));
+                let manifest = crate::manifest::read(std::slice::from_ref(&file)).unwrap();
                 match Experiment::read(&manifest.documents[0], None) {
                     Ok(_) => run += 1,
                     Err(error) => {

@@ -18,6 +18,7 @@ use crate::args::{ChaosArgs, ChaosCommand};
 use crate::get::{lines, print};
 use crate::manifest;
 use crate::observe;
+use crate::tally::{shorten, summary};
 use crate::up::is_ready;
 
 use expected::Watch;
@@ -34,15 +35,17 @@ const SETTLED: Duration = Duration::from_secs(2);
 
 pub(crate) async fn chaos(control: &Control, args: ChaosArgs) -> anyhow::Result<()> {
     let ChaosCommand::Run(args) = args.command;
-    let manifest = manifest::read(std::slice::from_ref(&args.file));
-    ensure!(manifest.faults.is_empty(), "{}", manifest.faults.join("; "));
+    let manifest = manifest::read(std::slice::from_ref(&args.file))?;
+    ensure!(manifest.faults.is_empty(), "{}", summary(&manifest.faults));
     let [document] = manifest.documents.as_slice() else {
         bail!(
-            "{} holds more than one experiment: they are run one by one",
-            args.file.display()
+            "{} holds {} experiments; name a file with exactly one",
+            args.file.display(),
+            manifest.documents.len()
         );
     };
-    let experiment = Experiment::read(document, args.seconds)?;
+    let experiment = Experiment::read(document, args.seconds)
+        .map_err(|error| anyhow::anyhow!(shorten(&format!("{error:#}"))))?;
     // Before anything is broken: what is dropped with the future ends, and what a signal ends is not dropped.
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;

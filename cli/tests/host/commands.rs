@@ -150,7 +150,7 @@ fn a_bad_document_is_named_and_the_others_are_done() {
     let output = host.run("apply", &["-f", &file]);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1), "{said}");
-    for words in ["no YAML", "data: too long", "2 of 4 were not applied"] {
+    for words in ["invalid YAML", "data: too long", "2 of 4 were not applied"] {
         assert!(said.contains(words), "{words}: {said}");
     }
     let done = String::from_utf8_lossy(&output.stdout).into_owned();

@@ -7,4 +7,5 @@ mod failures;
 mod fixture;
 mod folders;
 mod keys;
+mod manifests;
 mod supervision;

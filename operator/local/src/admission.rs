@@ -117,6 +117,9 @@ pub(crate) fn wanted(
     if let Some(fields) = document.as_object_mut() {
         fields.remove("status");
     }
+    if resource.custom.is_none() {
+        encode_string_data(&mut document)?;
+    }
     admit(resource, &merged(&document, old), old)
 }
 
@@ -220,6 +223,10 @@ fn admit(
                     "{unknown}: a {} has no such field",
                     resource.kind
                 )));
+            }
+            if object["spec"].is_null() {
+                let cause = "spec: is missing or empty; write `spec: {}` to use the defaults";
+                return Err(StoreError::Invalid(cause.to_owned()));
             }
             resource.fill_defaults(&mut object);
             // Only an object that is kept has a uid; the checks want one.

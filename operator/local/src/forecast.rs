@@ -6,11 +6,12 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use quorate_engine::{Host, Key};
-use quorate_forecast::{Before, Forecast};
+use quorate_forecast::{Before, Changed, Ending, Forecast};
 use quorate_plan::AnyKind;
 use serde_json::{Value, json};
 
 use crate::admission::wanted;
+use crate::difference::Difference;
 use crate::host::{LocalHost, env};
 use crate::node::{Node, is_owned_by};
 use crate::resources::{Sorts, sorts};
@@ -21,7 +22,11 @@ use crate::store::{ObjectKey, StoreError};
 /// # Errors
 /// When the document is not valid, in words that name the field.
 pub fn from_nothing(document: &Value) -> Result<Forecast, StoreError> {
-    let kind = kind_of(sorts(), document)?;
+    let sort = sorts().writable(document)?;
+    let at = ObjectKey::of(&sort.plural, document)?;
+    let Some(kind) = sort.custom else {
+        return of_data(sorts(), &at, document, None);
+    };
     let resource = wanted(sorts(), document, None)?;
     forecast(kind, renewed(resource, None), Before::default())
 }
@@ -32,8 +37,11 @@ pub fn from_nothing(document: &Value) -> Result<Forecast, StoreError> {
 /// See [`from_nothing`].
 pub(crate) async fn on(node: &Arc<Node>, document: &Value) -> Result<Forecast, StoreError> {
     let sorts = node.store.sorts;
-    let kind = kind_of(sorts, document)?;
-    let at = ObjectKey::of(&kind.names().plural, document)?;
+    let sort = sorts.writable(document)?;
+    let at = ObjectKey::of(&sort.plural, document)?;
+    let Some(kind) = sort.custom else {
+        return of_data(sorts, &at, document, node.store.get(&at).as_ref());
+    };
     let key = Key {
         namespace: at.namespace.clone(),
         name: at.name.clone(),
@@ -71,13 +79,28 @@ fn forecast(
     told.map_err(|rejected| StoreError::Invalid(rejected.to_string()))
 }
 
-fn kind_of(sorts: &Sorts, document: &Value) -> Result<&'static dyn AnyKind, StoreError> {
+/// The forecast for a Secret or a ConfigMap, which is only stored. It shows no value of a Secret.
+fn of_data(
+    sorts: &Sorts,
+    at: &ObjectKey,
+    document: &Value,
+    old: Option<&Value>,
+) -> Result<Forecast, StoreError> {
     let sort = sorts.writable(document)?;
-    sort.custom.ok_or_else(|| {
-        StoreError::Invalid(format!(
-            "a {} is kept as it is: nothing is done for it",
-            sort.kind
-        ))
+    let new = wanted(sorts, document, old)?;
+    let difference = Difference::between(sort, old.unwrap_or(&Value::Null), &new);
+    let changed = (old.is_none() || !difference.is_empty()).then(|| Changed {
+        object: format!("{} {}", sort.kind, at.name),
+        is_new: old.is_none(),
+        lines: difference.fields.join("\n"),
+    });
+    Ok(Forecast {
+        objects: changed.into_iter().collect(),
+        acts: Vec::new(),
+        ending: Ending {
+            is_ready: true,
+            message: "it is stored".to_owned(),
+        },
     })
 }
 

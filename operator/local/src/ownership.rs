@@ -20,14 +20,8 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
         "manager": MANAGER, "operation": "Apply", "apiVersion": document["apiVersion"],
         "fieldsType": "FieldsV1", "fieldsV1": stated(document),
     }]);
-    let mut object = match live {
-        None => wanted,
-        Some(live) => {
-            let mut object = live.clone();
-            merge(&mut object, &wanted, last_stated(live));
-            object
-        }
-    };
+    let mut object = live.cloned().unwrap_or_else(|| json!({}));
+    merge(&mut object, &wanted, live.map_or(&Value::Null, last_stated));
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.insert("managedFields".to_owned(), stated);
     }
@@ -78,7 +72,7 @@ fn paths(value: &Value) -> Value {
 
 fn merge(live: &mut Value, wanted: &Value, before: &Value) {
     let (Value::Object(fields), Value::Object(wanted)) = (&mut *live, wanted) else {
-        *live = wanted.clone();
+        *live = without_nulls(wanted);
         return;
     };
     for (name, beneath) in before.as_object().into_iter().flatten() {
@@ -92,8 +86,21 @@ fn merge(live: &mut Value, wanted: &Value, before: &Value) {
         match fields.get_mut(name) {
             _ if value.is_null() => drop(fields.remove(name)),
             Some(field) => merge(field, value, &before[format!("f:{name}").as_str()]),
-            None => drop(fields.insert(name.clone(), value.clone())),
+            None => drop(fields.insert(name.clone(), without_nulls(value))),
         }
+    }
+}
+
+/// A key without a value counts as omitted, as it does for the API server.
+fn without_nulls(value: &Value) -> Value {
+    match value {
+        Value::Array(items) => items.iter().map(without_nulls).collect(),
+        Value::Object(fields) => {
+            let stated = fields.iter().filter(|(_, field)| !field.is_null());
+            let stated = stated.map(|(name, field)| (name.clone(), without_nulls(field)));
+            Value::Object(stated.collect())
+        }
+        scalar => scalar.clone(),
     }
 }
 
@@ -186,6 +193,13 @@ mod tests {
             again["metadata"]["ownerReferences"],
             json!([{ "uid": "u" }])
         );
+    }
+
+    #[test]
+    fn a_key_without_a_value_is_omitted_from_a_new_object() {
+        let spec = json!({ "a": null, "b": { "c": null }, "d": [{ "e": null }] });
+        let object = merged(&document(spec), None);
+        assert_eq!(object["spec"], json!({ "b": {}, "d": [{}] }));
     }
 
     #[test]

@@ -1,0 +1,90 @@
+//! Turns the arguments of `-f` into text: directories, standard input and encodings.
+
+use std::ffi::OsStr;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, bail, ensure};
+
+const STDIN: &str = "-";
+const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
+
+/// What messages call a file.
+pub(super) fn name(file: &Path) -> String {
+    match file == Path::new(STDIN) {
+        true => "standard input".to_owned(),
+        false => file.display().to_string(),
+    }
+}
+
+/// The file itself, or a directory's manifests in name order. Subdirectories and hidden files are not read.
+pub(super) fn files(path: &Path) -> anyhow::Result<Vec<PathBuf>> {
+    if path == Path::new(STDIN) || !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let entries = fs::read_dir(path).and_then(|entries| {
+        let paths = entries.map(|entry| Ok(entry?.path()));
+        paths.collect::<io::Result<Vec<_>>>()
+    });
+    let mut files = entries.with_context(|| format!("cannot read {}", path.display()))?;
+    files.retain(|file| is_manifest(file));
+    files.sort();
+    ensure!(
+        !files.is_empty(),
+        "{} has no .yaml, .yml or .json file; subdirectories are not read, so name each with -f",
+        path.display()
+    );
+    Ok(files)
+}
+
+fn is_manifest(file: &Path) -> bool {
+    let name = file.file_name().map(OsStr::as_encoded_bytes);
+    let extension = file.extension().unwrap_or_default();
+    !name.unwrap_or_default().starts_with(b".")
+        && EXTENSIONS
+            .iter()
+            .any(|it| extension.eq_ignore_ascii_case(it))
+        && !file.is_dir()
+}
+
+/// Reads at most `limit` bytes.
+pub(super) fn read(file: &Path, limit: usize) -> io::Result<Vec<u8>> {
+    let source: Box<dyn Read> = match file == Path::new(STDIN) {
+        true => Box::new(io::stdin()),
+        false => Box::new(File::open(file)?),
+    };
+    let mut bytes = Vec::new();
+    source.take(limit as u64).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// Decodes UTF-8 or UTF-16, detected as in section 5.2 of YAML 1.2. Every line of the result ends in `\n` alone.
+pub(super) fn decode(bytes: &[u8]) -> anyhow::Result<String> {
+    let text = match bytes {
+        [0, 0, ..] | [_, _, 0, 0, ..] => bail!("it is UTF-32 or binary; save it as UTF-8"),
+        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes)?,
+        _ => utf8(bytes)?.to_owned(),
+    };
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    // Concatenated files have a byte order mark each.
+    let text = text.trim_start_matches('\u{feff}');
+    Ok(text.replace("\n\u{feff}", "\n"))
+}
+
+fn utf8(bytes: &[u8]) -> anyhow::Result<&str> {
+    str::from_utf8(bytes).map_err(|error| {
+        let line = bytes[..error.valid_up_to()]
+            .split(|it| *it == b'\n')
+            .count();
+        anyhow::anyhow!("line {line} is not valid UTF-8; save the file as UTF-8")
+    })
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> anyhow::Result<String> {
+    let (pairs, rest) = bytes.as_chunks();
+    let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>();
+    let text = text.ok().filter(|_| rest.is_empty());
+    text.context("it starts as UTF-16 but is not valid UTF-16; save it as UTF-8")
+}
