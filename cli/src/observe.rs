@@ -1,6 +1,8 @@
 //! `quorate up --observe`: a Prometheus that follows the members by the rules of their objectives, as one in a cluster does,
 //! and serves a page of ours with the same plots as Grafana.
 
+mod runbooks;
+
 use std::fmt::{self, Display};
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
@@ -51,7 +53,7 @@ pub(crate) struct Observer {
     address: SocketAddr,
     process: Child,
     /// What it says of objectives is heeded by who upgrades and scales.
-    heeded: JoinHandle<anyhow::Result<()>>,
+    heeded: JoinHandle<()>,
     /// The specs that its rules and plots are made of.
     specs: Vec<[Value; 2]>,
     scraped: Value,
@@ -65,9 +67,10 @@ impl Observer {
         let page = folder.join("page");
         fs::create_dir_all(&page).with_context(|| format!("cannot make {}", page.display()))?;
         fs::write(page.join("index.html"), PAGE)?;
+        runbooks::write(&page.join("runbooks")).context("cannot write the runbooks")?;
         fs::write(folder.join(ADDRESS), address.to_string())?;
         let (specs, scraped) = (specs(node), scraped(node));
-        write_rules(&folder, node)?;
+        write_rules(&folder, node, address)?;
         write(&folder, "scraped.json", &scraped)?;
         let configuration = json!({
             "global": { "scrape_interval": EVERY, "scrape_timeout": "2s", "evaluation_interval": EVERY },
@@ -132,7 +135,7 @@ impl Observer {
         }
         let specs = specs(node);
         if self.specs != specs {
-            write_rules(&self.folder, node)?;
+            write_rules(&self.folder, node, self.address)?;
             // It watches the other file by itself.
             signal(self.process.id().cast_signed(), Signal::HUP)?;
             self.specs = specs;
@@ -169,7 +172,7 @@ fn specs(node: &Node) -> Vec<[Value; 2]> {
     specs.collect()
 }
 
-fn write_rules(folder: &Path, node: &Node) -> anyhow::Result<()> {
+fn write_rules(folder: &Path, node: &Node, address: SocketAddr) -> anyhow::Result<()> {
     let followed = followed(node);
     let groups = followed.iter().flat_map(|resource| {
         let mut rules = resource.rules();
@@ -178,6 +181,7 @@ fn write_rules(folder: &Path, node: &Node) -> anyhow::Result<()> {
     });
     let groups = groups.map(|mut group| {
         group["interval"] = EVERY.into();
+        runbooks::link(&mut group, &format!("http://{address}/user/runbooks"));
         group
     });
     let groups: Vec<_> = groups.collect();

@@ -147,11 +147,8 @@ fn every_alert_has_a_runbook_and_every_runbook_an_alert() {
     let pages = runbooks();
     let alerts: Vec<_> = promises().values().flat_map(alerts).collect();
     for alert in &alerts {
-        let link = &alert.annotations["runbook_url"];
-        assert!(
-            link.ends_with(&format!("/runbooks/{}", alert.alert)),
-            "{link}"
-        );
+        let path = format!("docs/runbooks/{}.md", alert.alert);
+        assert_eq!(alert.annotations["runbook"], path);
     }
     let named: BTreeSet<_> = alerts.iter().map(|alert| alert.alert.to_owned()).collect();
     assert_eq!(named, pages.keys().cloned().collect());

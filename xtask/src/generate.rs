@@ -208,7 +208,7 @@ mod tests {
         }
         let of_kinds = 7 * quorate_plan::kinds().len();
         let files = generated(folder.path()).unwrap();
-        let of_all = 16;
+        let of_all = 17;
         assert_eq!(files.len(), of_kinds + of_all, "{:?}", files.keys());
         let run = |check| Gen { check }.apply(folder.path(), &files);
         assert!(run(true).is_err());

@@ -106,15 +106,6 @@ impl Client {
         .await
     }
 
-    /// A document of somebody else, as of Prometheus.
-    ///
-    /// # Errors
-    /// When no such document came within the read timeout.
-    pub async fn document<T: DeserializeOwned>(&self, url: String) -> Result<T, Error> {
-        self.call(Method::GET, url, None::<&()>, self.timeouts.read)
-            .await
-    }
-
     /// `POST /admin/{path}`: whatever the request asks for. Returns what the member answers.
     ///
     /// # Errors

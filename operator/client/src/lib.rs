@@ -4,14 +4,16 @@
 //! host's affair ([`Resolver`]): DNS in a cluster, a table of loopback addresses on one machine.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod answers;
 mod client;
 mod error;
 mod prometheus;
 mod resolver;
 mod tls;
 
+pub use answers::Answers;
 pub use client::{Client, Timeouts};
 pub use error::Error;
-pub use prometheus::{Answers, Sample, ask};
+pub use prometheus::{Prometheus, PrometheusError, QueryResult, Sample};
 pub use resolver::{Lookup, Resolver};
 pub use tls::{ClientCertificate, TlsError};

@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use jiff::Timestamp;
-use quorate_plan::slo::RulesAs;
+use quorate_plan::slo::{RuleOptions, RulesAs};
 use quorate_plan::{Action, AnalysisRun, AnyKind, Env, Event, Object, Observed};
 use quorate_wire::Problem;
 use serde_json::Value;
@@ -86,6 +86,11 @@ pub trait Host: Send {
     /// As what rules for Prometheus are applied; none where no Prometheus reads objects.
     fn rules_as(&self) -> Option<RulesAs> {
         None
+    }
+
+    /// Labels and runbook links for those rules.
+    fn rule_options(&self) -> RuleOptions {
+        RuleOptions::default()
     }
 
     /// The time.

@@ -2,6 +2,7 @@
 //! calls [`reconcile`] for each of its resources, and again when something happened or the requested time is over.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod backoff;
 mod host;
 mod memory;
 mod reconcile;

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_plan::{Action, Event, Object};
+use quorate_plan::{Action, AnyDesired, AnyStatus, Decision, Event, Object, Observed};
 use serde_json::Value;
 
 use crate::Snapshot;
+use crate::backoff::{Backoff, RESYNC_INTERVAL, Schedule};
 
 /// A status in which only numbers moved is written this seldom.
 const STATUS_INTERVAL: Duration = Duration::from_secs(30);
@@ -35,9 +36,61 @@ pub struct Memory {
     /// The generation whose rules were applied last, and when.
     watched: Option<(Option<i64>, Timestamp)>,
     told: Vec<Event>,
+    /// `None` keeps the requeue delay of each decision.
+    backoff: Option<Backoff>,
+    /// Until when the last reconcile stays valid, if its inputs do not change.
+    valid_until: Option<Timestamp>,
 }
 
 impl Memory {
+    /// A memory that lengthens the requeue delay while reconciles keep reaching the same outcome.
+    pub fn with_backoff() -> Self {
+        Self {
+            backoff: Some(Backoff::default()),
+            ..Self::default()
+        }
+    }
+
+    /// Whether a reconcile would do nothing now, provided that it observed the same as the last one.
+    pub fn is_settled(&self, now: Timestamp) -> bool {
+        self.valid_until.is_some_and(|until| now < until)
+    }
+
+    /// The requeue delay after a skipped reconcile. `previous` is the delay that led to it.
+    pub fn next_delay(&self, previous: Duration, now: Timestamp) -> Duration {
+        let backoff = self.backoff.as_ref();
+        backoff.map_or(previous, |backoff| backoff.next_delay(previous, now))
+    }
+
+    pub(crate) fn schedule(
+        &mut self,
+        desired: &dyn AnyDesired,
+        observed: &Observed,
+        decision: &Decision<Box<dyn AnyStatus>>,
+        volatile: &[&str],
+        now: Timestamp,
+    ) -> Schedule {
+        match &mut self.backoff {
+            Some(backoff) => backoff.schedule(desired, observed, decision, volatile, now),
+            None => Schedule {
+                requeue_after: decision.requeue_after,
+                is_settled: false,
+            },
+        }
+    }
+
+    /// Marks the reconcile as settled: until the next resync, or until a deferred status write is due.
+    pub(crate) fn settle(&mut self, is_status_current: bool, now: Timestamp) {
+        self.valid_until = Some(match is_status_current {
+            true => now + RESYNC_INTERVAL,
+            false => self.status_written.unwrap_or(now) + STATUS_INTERVAL,
+        });
+    }
+
+    pub(crate) fn unsettle(&mut self) {
+        self.valid_until = None;
+    }
+
     /// Our writes that the observation does not show yet. What it shows is forgotten.
     pub(crate) fn unseen(&mut self, seen: &Snapshot) -> Vec<String> {
         let mut unseen = Vec::new();
@@ -198,7 +251,7 @@ impl Memory {
 }
 
 /// A status without the fields that move all the time.
-fn steady(status: &Value, volatile: &[&str]) -> Value {
+pub(crate) fn steady(status: &Value, volatile: &[&str]) -> Value {
     match status {
         Value::Object(fields) => fields
             .iter()

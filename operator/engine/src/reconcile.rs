@@ -504,7 +504,10 @@ mod tests {
     }
 
     fn due_at(second: i64) -> Deletes {
-        Deletes(ObjectMeta::default(), Timestamp::from_second(second).unwrap())
+        Deletes(
+            ObjectMeta::default(),
+            Timestamp::from_second(second).unwrap(),
+        )
     }
 
     #[test]
@@ -525,7 +528,8 @@ mod tests {
     #[test]
     fn backoff_does_not_delay_a_timeout() {
         for second in [5, 30, 61, 1000] {
-            let (kind, mut host, mut memory) = (due_at(second), Notes::new(), Memory::with_backoff());
+            let (kind, mut host, mut memory) =
+                (due_at(second), Notes::new(), Memory::with_backoff());
             let mut delay = BUSY;
             while host.now < kind.1 {
                 if memory.is_settled(host.now) {

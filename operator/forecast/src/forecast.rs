@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use quorate_engine::{Key, Memory, Round, reconcile};
-use quorate_plan::{AnyKind, Env, ROLLOUT, Rejected, Word};
+use quorate_plan::{AnyKind, Env, ROLLOUT, Rejected, StoredObjects, Word};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -47,11 +47,16 @@ pub struct Ending {
 /// When the resource cannot be worked on.
 pub fn forecast(
     kind: &'static dyn AnyKind,
-    resource: Value,
+    mut resource: Value,
     before: Before,
     env: Env,
     now: Timestamp,
 ) -> Result<Forecast, Rejected> {
+    let stored = StoredObjects {
+        stateful_sets: &before.observed.stateful_sets,
+        claims: &before.observed.claims,
+    };
+    kind.migrate(&mut resource, stored);
     let desired = kind.validate(&resource, &env)?;
     let mut world = World::new(kind, &*desired, resource, before, env, now);
     let old = world.objects();
@@ -85,6 +90,11 @@ fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
             standing = refusals;
         }
         world.explain();
+        if let ("Adopting", message) = world.progress() {
+            return Err(format!(
+                "{message}. The next steps depend on that data and cannot be predicted"
+            ));
+        }
         promote(world);
         world.pass(if still < QUICK { 1 } else { 30 })?;
         still = if world.moves > moves { 0 } else { still + 1 };

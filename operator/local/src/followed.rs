@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use quorate_client::{Client, Error, Resolver, Timeouts, ask};
+use quorate_client::Prometheus;
 use quorate_plan::slo::{BUDGETS, Slo};
 use serde_json::{Value, json};
 
@@ -57,24 +57,14 @@ pub fn followed(node: &Node) -> Vec<Followed> {
     valid.collect()
 }
 
-/// Asks the Prometheus at this address for ever how it stands with objectives: for who reads a status, and for upgrades, which wait
-/// while a budget burns.
-///
-/// # Errors
-/// When there can be no client.
-pub async fn heed(node: &Node, prometheus: SocketAddr) -> anyhow::Result<()> {
-    let client = Client::new(Resolver::System, None, Timeouts::default())?;
-    let url = format!("http://{prometheus}");
-    let failed = |error: Error| {
-        node.detail_once(format!(
-            "nobody knows how it stands with objectives: {error}"
-        ))
-    };
-    let objectives = &node.objectives;
-    objectives
-        .keep(&client, &url, &BUDGETS, EVERY, failed)
+/// Polls the Prometheus at this address for error budgets, for ever. They appear in the status, and gate upgrades.
+pub async fn heed(node: &Node, prometheus: SocketAddr) {
+    let prometheus = Prometheus::new(format!("http://{prometheus}"));
+    let report = |problem: &str| node.detail_once(format!("cannot read error budgets: {problem}"));
+    node.objectives.enable();
+    node.objectives
+        .keep(&prometheus, &BUDGETS, EVERY, report)
         .await;
-    Ok(())
 }
 
 /// Which alerts of a resource of this kind were told within this time, as the Prometheus at this address has it: how long ago each
@@ -89,13 +79,12 @@ pub async fn told(
     name: &str,
     within: Duration,
 ) -> anyhow::Result<BTreeMap<String, Duration>> {
-    let client = Client::new(Resolver::System, None, Timeouts::default())?;
+    let prometheus = Prometheus::new(format!("http://{prometheus}"));
     let labels = format!("kind=\"{kind}\",namespace=\"{namespace}\",name=\"{name}\"");
     let firing = format!("timestamp(ALERTS{{alertstate=\"firing\",{labels}}})");
     let seconds = within.as_secs() + 1;
     let ago = format!("time() - min by (alertname) (min_over_time({firing}[{seconds}s:1s]))");
-    let answers = ask(&client, &format!("http://{prometheus}"), &[&ago]).await?;
-    let told = answers.into_iter().flatten();
+    let told = prometheus.query(&ago).await?.samples.into_iter();
     let told = told.filter_map(|(mut labels, seconds)| {
         let ago = Duration::try_from_secs_f64(seconds).ok()?;
         Some((labels.remove("alertname")?, ago))

@@ -232,7 +232,9 @@ impl Host for LocalHost {
         kind.migrate(&mut resource, stored);
         let whose = &kind.names().kind;
         let objectives = &self.node.objectives;
-        observed.budget = objectives.read(|results, is_complete| budget(whose, &key.namespace, &key.name, results, is_complete));
+        observed.budget = objectives.read(|results, is_complete| {
+            budget(whose, &key.namespace, &key.name, results, is_complete)
+        });
         let version = |set: &Option<String>| json!(set);
         self.sets = observed
             .stateful_sets

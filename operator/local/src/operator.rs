@@ -151,7 +151,7 @@ impl Reconcilers {
 }
 
 async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: Key) {
-    let (mut host, mut memory) = (LocalHost::new(&node), Memory::default());
+    let (mut host, mut memory) = (LocalHost::new(&node), Memory::with_backoff());
     let (mut objects, mut members) = (node.store.changes(), node.members.changes());
     loop {
         objects.mark_unchanged();

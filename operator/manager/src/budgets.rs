@@ -1,30 +1,56 @@
-//! What Prometheus says of the resources' objectives, by our own rules.
+//! The error budgets of all resources, polled from Prometheus.
 
 use std::future;
 use std::time::Duration;
 
-use http::Uri;
-use quorate_client::{Answers, Client, Error, Resolver, Timeouts};
-use quorate_plan::slo::BUDGETS;
+use quorate_client::{Answers, Prometheus};
+use quorate_engine::Key;
+use quorate_plan::Budget;
+use quorate_plan::slo::{BUDGETS, budget};
 
-/// So often it is asked, for all resources at once.
-const EVERY: Duration = Duration::from_secs(15);
+use crate::settings::FailurePolicy;
 
-/// Asks for ever, if there is somebody to ask.
-///
-/// # Errors
-/// When there can be no client.
-pub(crate) async fn keep(answers: &Answers, prometheus: Option<&Uri>) -> anyhow::Result<()> {
-    let Some(prometheus) = prometheus else {
-        return future::pending().await;
-    };
-    let client = Client::new(Resolver::System, None, Timeouts::default())?;
-    let failed =
-        |error: Error| tracing::warn!(%error, "nobody knows how it stands with objectives");
-    answers
-        .keep(&client, &prometheus.to_string(), &BUDGETS, EVERY, failed)
-        .await;
-    Ok(())
+const POLL_INTERVAL: Duration = Duration::from_secs(15);
+
+/// The latest budgets. Clones share them.
+#[derive(Clone, Debug)]
+pub(crate) struct Budgets {
+    prometheus: Option<Prometheus>,
+    policy: FailurePolicy,
+    answers: Answers,
+}
+
+impl Budgets {
+    pub fn new(prometheus: Option<Prometheus>, policy: FailurePolicy) -> Self {
+        let answers = Answers::default();
+        if prometheus.is_some() {
+            answers.enable();
+        }
+        Self {
+            prometheus,
+            policy,
+            answers,
+        }
+    }
+
+    /// The budget of a resource; `kind` is as in a manifest.
+    pub fn of(&self, kind: &str, key: &Key) -> Option<Budget> {
+        self.answers.read(|results, is_complete| {
+            let is_trusted = is_complete || self.policy == FailurePolicy::Ignore;
+            budget(kind, &key.namespace, &key.name, results, is_trusted)
+        })
+    }
+
+    /// Polls Prometheus, if there is one. Never returns.
+    pub async fn poll(&self) {
+        let Some(prometheus) = &self.prometheus else {
+            return future::pending().await;
+        };
+        let report = |problem: &str| tracing::warn!(problem, "cannot read error budgets");
+        self.answers
+            .keep(prometheus, &BUDGETS, POLL_INTERVAL, report)
+            .await;
+    }
 }
 
 #[cfg(test)]
@@ -33,19 +59,37 @@ mod tests {
     use std::process::{Child, Command, Stdio};
     use std::time::Instant;
 
-    use quorate_plan::Budget;
-    use quorate_plan::slo::budget;
     use serde_json::json;
 
     use super::*;
 
-    struct Prometheus(Child);
+    struct Server(Child);
 
-    impl Drop for Prometheus {
+    impl Drop for Server {
         fn drop(&mut self) {
             self.0.kill().unwrap();
             self.0.wait().unwrap();
         }
+    }
+
+    fn key(name: &str) -> Key {
+        Key {
+            namespace: "a".into(),
+            name: name.into(),
+        }
+    }
+
+    #[test]
+    fn without_an_answer_the_budget_is_unknown_unless_failures_are_ignored() {
+        let of = |prometheus, policy| Budgets::new(prometheus, policy).of("Cache", &key("demo"));
+        let silent = || Some(Prometheus::default());
+        let unknown = Budget {
+            left: None,
+            burns: None,
+        };
+        assert_eq!(of(silent(), FailurePolicy::Fail), Some(unknown));
+        assert_eq!(of(silent(), FailurePolicy::Ignore), None);
+        assert_eq!(of(None, FailurePolicy::Fail), None);
     }
 
     #[tokio::test]
@@ -58,6 +102,7 @@ mod tests {
             left("burning", "vector(-2.5)"),
             left("quiet", "vector(NaN)"),
             json!({ "alert": "QuorateRequestsFail", "labels": labels("burning"), "expr": "vector(1)" }),
+            json!({ "alert": "QuorateRequestsSlow", "labels": labels("only-paging"), "expr": "vector(1)" }),
         ];
         let rules = json!({ "groups": [{ "name": "all", "interval": "1s", "rules": rules }] });
         let configuration = json!({ "rule_files": ["rules.json"] });
@@ -74,37 +119,30 @@ mod tests {
             .current_dir(folder.path())
             .stdin(Stdio::null())
             .spawn();
-        let _prometheus = Prometheus(prometheus.expect("`make test` fetches Debian's prometheus"));
+        let _server = Server(prometheus.expect("`make test` fetches Debian's prometheus"));
 
-        let url = format!("http://{address}/");
-        let answers = Answers::default();
-        let client = Client::new(Resolver::System, None, Timeouts::default()).unwrap();
-        let often = Duration::from_millis(100);
-        let kept = answers.keep(&client, &url, &BUDGETS, often, |_| {});
-        let of = |name| answers.lately(|said| budget("Cache", "a", name, said));
-        let understood = async {
-            let begun = Instant::now();
-            while of("burning").is_none_or(|budget| !budget.burns) {
-                assert!(begun.elapsed() < Duration::from_secs(60), "{answers:?}");
-                tokio::time::sleep(often).await;
-            }
+        let prometheus = Prometheus::new(format!("http://{address}/"));
+        let budgets = Budgets::new(Some(prometheus.clone()), FailurePolicy::Fail);
+        let of = |name| {
+            budgets
+                .of("Cache", &key(name))
+                .map(|budget| (budget.left, budget.burns))
         };
-        tokio::select! {
-            () = kept => {}
-            () = understood => {}
+        let begun = Instant::now();
+        while of("only-paging") != Some((None, Some(true))) {
+            assert!(begun.elapsed() < Duration::from_secs(60), "{budgets:?}");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            // It fails until Prometheus has started.
+            let _ = budgets.answers.refresh(&prometheus, &BUDGETS).await;
         }
-        let calm = Budget {
-            left: 0.75,
-            burns: false,
-        };
-        assert_eq!(of("calm"), Some(calm));
-        assert_eq!(
-            of("burning"),
-            Some(Budget {
-                left: -2.5,
-                burns: true
-            })
-        );
+        // The rules may have been evaluated between the two queries.
+        budgets
+            .answers
+            .refresh(&prometheus, &BUDGETS)
+            .await
+            .unwrap();
+        assert_eq!(of("calm"), Some((Some(0.75), Some(false))));
+        assert_eq!(of("burning"), Some((Some(-2.5), Some(true))));
         assert_eq!(of("quiet"), None);
     }
 }

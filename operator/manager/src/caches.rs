@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::hash::Hash;
+use std::hash::{Hash, Hasher};
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -15,28 +16,21 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use kube::runtime::reflector::store::Writer;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource};
 use quorate_engine::Key;
 use quorate_plan::slo::RulesAs;
-use quorate_plan::{APP, AnalysisRun, AnyKind, INSTANCE, Object, PrometheusRule};
+use quorate_plan::{AnalysisRun, AnyKind, Object, PrometheusRule};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::neighbours::Neighbours;
+use crate::packed::{Owner, Packed};
 
 /// What everything that we made has; claims and pods too.
 const OURS: &str = "app.kubernetes.io/managed-by=quorate";
-
-/// Whose something is, by its labels.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Owner {
-    /// The kind, as `raft-cluster`.
-    pub app: String,
-    /// The resource: those of another kind may be called the same.
-    pub resource: Key,
-}
 
 /// Resources of which something changed.
 pub(crate) type Touched = SelectAll<Pin<Box<dyn Stream<Item = Owner> + Send>>>;
@@ -102,6 +96,41 @@ impl Caches {
         );
     }
 
+    /// Hashes the names and versions of all objects of a resource, without parsing any.
+    pub fn hash_versions(&self, owner: &Owner, hasher: &mut impl Hasher) {
+        let Self {
+            stateful_sets,
+            pods,
+            claims,
+            service_accounts,
+            config_maps,
+            services,
+            network_policies,
+            budgets,
+            rules,
+            analyses,
+        } = self;
+        let objects = [
+            stateful_sets.packed(owner),
+            pods.packed(owner),
+            claims.packed(owner),
+            service_accounts.packed(owner),
+            config_maps.packed(owner),
+            services.packed(owner),
+            network_policies.packed(owner),
+            budgets.packed(owner),
+            rules
+                .as_ref()
+                .map_or_else(Vec::new, |rules| rules.packed(owner)),
+            analyses
+                .as_ref()
+                .map_or_else(Vec::new, |runs| runs.packed(owner)),
+        ];
+        for object in objects.iter().flatten() {
+            (&object.key.name, &object.resource_version).hash(hasher);
+        }
+    }
+
     /// The cached object of this kind and name, but for StatefulSets.
     pub fn object(&self, kind: &str, key: &Key) -> Option<Object> {
         match kind {
@@ -134,36 +163,44 @@ impl Caches {
 /// The objects of a kind. Those of an instance are found by an index: to look through all of them for each resource
 /// would take time with the square of their number.
 #[derive(Clone, Debug)]
-pub(crate) struct Cache<K: Resource<DynamicType = ()> + 'static> {
-    store: Store<K>,
+pub(crate) struct Cache<K> {
+    store: Store<Packed>,
     names: Arc<Mutex<Names>>,
+    kind: PhantomData<fn() -> K>,
 }
 
-impl<K> Cache<K>
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-{
+impl<K: DeserializeOwned> Cache<K> {
+    fn new(store: Store<Packed>) -> Self {
+        Self {
+            store,
+            names: Arc::default(),
+            kind: PhantomData,
+        }
+    }
+
     /// The object of this name.
     pub fn get(&self, key: &Key) -> Option<K> {
         let at = ObjectRef::new(&key.name).within(&key.namespace);
-        self.store.get(&at).map(Arc::unwrap_or_clone)
+        self.store.get(&at).map(|object| object.unpack())
     }
 
     /// The objects of a resource.
-    pub fn of(&self, instance: &Owner) -> impl Iterator<Item = K> {
-        let names: Vec<_> = self
+    pub fn of(&self, owner: &Owner) -> impl Iterator<Item = K> {
+        self.packed(owner).into_iter().map(|object| object.unpack())
+    }
+
+    fn packed(&self, owner: &Owner) -> Vec<Arc<Packed>> {
+        let references: Vec<_> = self
             .names()
-            .range((instance.clone(), String::new())..)
-            .take_while(|(key, _)| key == instance)
-            .map(|(_, name)| name.clone())
+            .range((owner.clone(), String::new())..)
+            .take_while(|(key, _)| key == owner)
+            .map(|(_, name)| ObjectRef::new(name).within(&owner.resource.namespace))
             .collect();
-        let namespace = instance.resource.namespace.clone();
-        let found = names.into_iter().filter_map(move |name| {
-            let namespace = namespace.clone();
-            self.get(&Key { namespace, name })
-        });
-        // One that was given to another instance stays in the index of the first until the next list.
-        found.filter(|object| owner_of(object).as_ref() == Some(instance))
+        let found = references.iter().filter_map(|at| self.store.get(at));
+        // A relabelled object stays in the index of its former owner until the next list.
+        found
+            .filter(|object| object.owner.as_ref() == Some(owner))
+            .collect()
     }
 
     fn names(&self) -> MutexGuard<'_, Names> {
@@ -172,7 +209,7 @@ where
 
     /// Follows the store, which has seen the event already. What a list begins to tell is known here before it is there:
     /// when the store first says that it is filled, nothing may be missing.
-    fn index(&self, event: &Event<K>) {
+    fn index(&self, event: &Event<Packed>) {
         let mut names = self.names();
         match event {
             Event::Apply(object) | Event::InitApply(object) => names.extend(entry(object)),
@@ -184,10 +221,7 @@ where
             // What went while nobody watched is told by nothing but its absence.
             Event::InitDone => {
                 let objects = self.store.state();
-                *names = objects
-                    .iter()
-                    .filter_map(|object| entry(&**object))
-                    .collect();
+                *names = objects.iter().filter_map(|object| entry(object)).collect();
             }
             Event::Init => {}
         }
@@ -197,20 +231,18 @@ where
 /// Resources, each with the name of an object of its.
 type Names = BTreeSet<(Owner, String)>;
 
-fn entry<K: Resource>(object: &K) -> Option<(Owner, String)> {
-    owner_of(object).zip(object.meta().name.clone())
+fn entry(object: &Packed) -> Option<(Owner, String)> {
+    Some((object.owner.clone()?, object.key.name.clone()))
 }
 
-/// The resource that an object was made for, by its labels.
-fn owner_of<K: Resource>(object: &K) -> Option<Owner> {
-    let labels = object.meta().labels.as_ref()?;
-    Some(Owner {
-        app: labels.get(APP)?.clone(),
-        resource: Key {
-            namespace: object.meta().namespace.clone()?,
-            name: labels.get(INSTANCE)?.clone(),
-        },
-    })
+fn pack<K: Resource + Serialize>(event: Event<K>) -> Event<Packed> {
+    match event {
+        Event::Apply(object) => Event::Apply(Packed::new(&object)),
+        Event::Delete(object) => Event::Delete(Packed::new(&object)),
+        Event::InitApply(object) => Event::InitApply(Packed::new(&object)),
+        Event::Init => Event::Init,
+        Event::InitDone => Event::InitDone,
+    }
 }
 
 /// Without who set which field: half of a pod, and asked for only of what we apply ourselves.
@@ -228,6 +260,7 @@ where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
         + Clone
         + Debug
+        + Serialize
         + DeserializeOwned
         + Send
         + Sync
@@ -238,16 +271,13 @@ where
         None => Api::all(client.clone()),
     };
     let (store, writer) = kube::runtime::reflector::store();
-    let cache = Cache {
-        store,
-        names: Arc::default(),
-    };
+    let cache = Cache::new(store);
     let index = cache.clone();
     let config = watcher::Config::default().labels(OURS);
-    let watched = watch(api, config, writer, trim, move |event| index.index(event));
-    touched.push(Box::pin(
-        watched.filter_map(|object| future::ready(owner_of(&object))),
-    ));
+    let events = watcher(api, config).default_backoff().modify(trim);
+    let events = reflector(writer, events.map_ok(pack)).inspect_ok(move |event| index.index(event));
+    let owners = changed(events).filter_map(|object| future::ready(object.owner));
+    touched.push(Box::pin(owners));
     cache
 }
 
@@ -265,17 +295,12 @@ pub(crate) fn resources(
     let api = all_of(client, namespace, &resource);
     let writer = Writer::new(resource.clone());
     let store = writer.as_reader();
-    let changed =
-        watch(api, watcher::Config::default(), writer, |_| {}, |_| {}).filter_map(|object| {
-            future::ready(
-                object
-                    .metadata
-                    .namespace
-                    .zip(object.metadata.name)
-                    .map(|(namespace, name)| Key { namespace, name }),
-            )
-        });
-    (store, resource, changed)
+    let events = watcher(api, watcher::Config::default()).default_backoff();
+    let keys = changed(events.modify(lean).reflect(writer)).filter_map(|object: DynamicObject| {
+        let name = object.metadata.namespace.zip(object.metadata.name);
+        future::ready(name.map(|(namespace, name)| Key { namespace, name }))
+    });
+    (store, resource, keys)
 }
 
 /// The resources of a kind, in a namespace or in all.
@@ -300,32 +325,19 @@ pub(crate) fn api_resource(kind: &dyn AnyKind) -> ApiResource {
     )
 }
 
-/// Watches for ever: what breaks is told, and tried again after a while that grows. `seen` hears of each event once the
-/// store has it.
-fn watch<K>(
-    api: Api<K>,
-    config: watcher::Config,
-    writer: Writer<K>,
-    trim: fn(&mut K),
-    seen: impl Fn(&Event<K>) + Send,
-) -> impl Stream<Item = K> + Send
-where
-    K: Resource + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
-    K::DynamicType: Debug + Clone + Eq + Hash + Send + Sync,
-{
-    watcher(api, config)
-        .default_backoff()
-        .modify(trim)
-        .reflect(writer)
-        .inspect_ok(seen)
+/// The objects that a watch reports as changed or deleted. Errors are logged; the watch retries by itself.
+fn changed<K: Send>(
+    events: impl Stream<Item = watcher::Result<Event<K>>> + Send,
+) -> impl Stream<Item = K> + Send {
+    events
         .touched_objects()
-        .inspect_err(|error| tracing::warn!(%error, "a watch broke; it is begun again"))
+        .inspect_err(|error| tracing::warn!(%error, "a watch failed; retrying"))
         .filter_map(|touched| future::ready(touched.ok()))
 }
 
 #[cfg(test)]
 mod tests {
-    use kube::runtime::reflector;
+    use quorate_plan::{APP, INSTANCE};
     use serde_json::json;
 
     use super::*;
@@ -347,12 +359,10 @@ mod tests {
 
     #[test]
     fn an_instance_has_what_the_store_has_of_it() {
-        let (store, mut writer) = reflector::store();
-        let cache = Cache {
-            store,
-            names: Arc::default(),
-        };
-        let mut see = |event| {
+        let (store, mut writer) = kube::runtime::reflector::store();
+        let cache = Cache::<Pod>::new(store);
+        let mut see = |event: Event<Pod>| {
+            let event = pack(event);
             writer.apply_watcher_event(&event);
             cache.index(&event);
         };

@@ -13,8 +13,9 @@ use tokio::time::Instant;
 
 /// A controller that is not hindered makes pods in less.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// The events are read no more often than this.
-const PERIOD: Duration = Duration::from_secs(5);
+/// The interval between two reads of the events grows between these bounds while pods stay missing.
+const MIN_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_INTERVAL: Duration = Duration::from_mins(5);
 
 /// What was found out for one resource.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +27,15 @@ pub(crate) struct Denials {
 }
 
 impl Denials {
+    /// Whether pods are missing and it is time to read the events.
+    pub fn is_due(&self) -> bool {
+        self.since.is_some_and(|since| {
+            let missing_for = since.elapsed();
+            let interval = (missing_for / 4).clamp(MIN_INTERVAL, MAX_INTERVAL);
+            missing_for >= PATIENCE && self.asked.is_none_or(|asked| asked.elapsed() >= interval)
+        })
+    }
+
     /// The controllers' latest complaints about pods that have been missing for a while, by StatefulSet. Where the
     /// events cannot be read there are none: they explain, and decide nothing.
     pub async fn of(
@@ -44,9 +54,8 @@ impl Denials {
             return BTreeMap::new();
         }
         let now = Instant::now();
-        let since = *self.since.get_or_insert(now);
-        let due = self.asked.is_none_or(|asked| now - asked >= PERIOD);
-        if now - since >= PATIENCE && due {
+        self.since.get_or_insert(now);
+        if self.is_due() {
             self.asked = Some(now);
             self.found = BTreeMap::new();
             let events: Api<Event> = Api::namespaced(client.clone(), &key.namespace);

@@ -5,7 +5,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::PostParams;
 use kube::{Api, Client};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::lease::{Step, Term, Watch, released};
 
@@ -19,6 +19,8 @@ pub(crate) struct Election {
     term: Term,
     watch: Watch,
     begun: (Timestamp, Instant),
+    /// When the last successful attempt started. Other operators count the lease duration from a later moment.
+    renewed: Instant,
 }
 
 impl Election {
@@ -29,47 +31,63 @@ impl Election {
             term,
             watch: Watch::new(term),
             begun: (Timestamp::now(), Instant::now()),
+            renewed: Instant::now(),
         }
     }
 
-    /// Waits until this operator holds the lease. `alive` is told of every look that succeeded.
+    /// Waits until this operator holds the lease. `alive` gets the time of every successful attempt.
     pub async fn win(&mut self, alive: &watch::Sender<Option<Instant>>) {
         loop {
-            match self.turn(false).await {
-                Ok(holds) => {
+            let started = Instant::now();
+            match timeout_at(self.attempt_deadline(started), self.turn(false)).await {
+                Ok(Ok(holds)) => {
                     alive.send_replace(Some(Instant::now()));
                     if holds == Some(true) {
+                        self.renewed = started;
                         return;
                     }
                 }
-                Err(error) => tracing::warn!(%error, lease = NAME, "cannot look at the lease"),
+                Ok(Err(error)) => {
+                    tracing::warn!(%error, lease = NAME, "cannot read or acquire the lease")
+                }
+                Err(_) => tracing::warn!(lease = NAME, "a request for the lease timed out"),
             }
-            sleep(self.term.period()).await;
+            sleep_until(started + self.term.period()).await;
         }
     }
 
-    /// Renews the lease until it is lost, or could not be renewed for too long.
+    /// Renews the lease, and retries failed renewals. Returns when the lease is lost or the renew deadline has passed.
     pub async fn hold(&mut self, alive: &watch::Sender<Option<Instant>>) {
-        let (period, deadline) = (self.term.period(), self.term.deadline());
-        let mut renewed = Instant::now();
+        let mut started = self.renewed;
         loop {
-            // Not one moment beyond the deadline: whoever is next may begin soon after.
-            let next = |after: Instant| (after + period).min(renewed + deadline);
-            sleep_until(next(Instant::now())).await;
-            if renewed.elapsed() >= deadline {
+            let deadline = self.renewed + self.term.deadline();
+            sleep_until(deadline.min(started + self.term.period())).await;
+            started = Instant::now();
+            if started >= deadline {
                 return;
             }
-            match timeout_at(next(Instant::now()), self.turn(true)).await {
+            let limit = deadline.min(self.attempt_deadline(started));
+            match timeout_at(limit, self.turn(true)).await {
                 Ok(Ok(Some(true))) => {
-                    renewed = Instant::now();
-                    alive.send_replace(Some(renewed));
+                    self.renewed = started;
+                    alive.send_replace(Some(Instant::now()));
                 }
                 Ok(Ok(Some(false))) => return,
-                Ok(Ok(None)) => tracing::warn!(lease = NAME, "another hand changed the lease"),
-                Ok(Err(error)) => tracing::warn!(%error, lease = NAME, "cannot renew the lease"),
-                Err(_) => tracing::warn!(lease = NAME, "the API server is slow to renew the lease"),
+                Ok(Ok(None)) => tracing::warn!(
+                    lease = NAME,
+                    "the lease changed during its renewal; retrying"
+                ),
+                Ok(Err(error)) => {
+                    tracing::warn!(%error, lease = NAME, "cannot renew the lease; retrying")
+                }
+                Err(_) => tracing::warn!(lease = NAME, "the lease renewal timed out"),
             }
         }
+    }
+
+    /// One attempt may take half the renew deadline, so a dead connection leaves time for another.
+    fn attempt_deadline(&self, started: Instant) -> Instant {
+        started + self.term.deadline() / 2
     }
 
     /// Leaves the lease to whoever comes next.
@@ -121,5 +139,73 @@ impl Election {
             }
             other => other,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+    use std::time::Duration;
+
+    use http::{Method, Request, Response};
+    use kube::client::Body;
+    use serde_json::json;
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::settings::LEASE_DURATION_SECONDS;
+
+    /// Wins the election at a fake API server, which then holds every request for as long as `stall` says.
+    /// `stall` gets the number of the renewal attempt, from 1.
+    async fn leader(seconds: u8, stall: fn(u32) -> Duration) -> Election {
+        let mut reads = 0;
+        let server = tower::service_fn(move |request: Request<Body>| {
+            let is_read = request.method() == Method::GET;
+            let delay = if is_read && reads > 0 {
+                stall(reads)
+            } else {
+                Duration::ZERO
+            };
+            reads += u32::from(is_read);
+            async move {
+                tokio::time::sleep(delay).await;
+                let lease = json!({
+                    "apiVersion": "coordination.k8s.io/v1", "kind": "Lease",
+                    "metadata": { "name": NAME, "resourceVersion": "1" }, "spec": { "holderIdentity": "me" },
+                });
+                Ok::<_, Infallible>(Response::new(Body::from(lease.to_string().into_bytes())))
+            }
+        });
+        let client = Client::new(server, "default");
+        let mut election = Election::new(client, "default", "me", Term::of(seconds));
+        election.win(&watch::channel(None).0).await;
+        election
+    }
+
+    async fn renews(mut election: Election) -> bool {
+        let (alive, mut renewed) = watch::channel(None);
+        tokio::select! {
+            () = election.hold(&alive) => false,
+            _ = renewed.changed() => true,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stall_of_the_api_server_does_not_cost_the_lease() {
+        let stall = |_| Duration::from_millis(3400);
+        assert!(renews(leader(LEASE_DURATION_SECONDS, stall).await).await);
+    }
+
+    #[tokio::test]
+    async fn a_renewal_that_never_returns_is_retried() {
+        let stall = |attempt| Duration::from_secs(if attempt == 1 { 3600 } else { 0 });
+        assert!(renews(leader(9, stall).await).await);
+    }
+
+    #[tokio::test]
+    async fn the_leader_stops_at_the_renew_deadline() {
+        let election = leader(2, |_| Duration::from_secs(3600)).await;
+        let renews = timeout(Duration::from_secs(30), renews(election)).await;
+        assert_eq!(renews, Ok(false));
     }
 }

@@ -1,6 +1,7 @@
 //! The engine's host on Kubernetes, for one resource: what its world looks like, and how to act on it.
 
 use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,9 +13,9 @@ use kube::api::{
 };
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Client, Error, Resource};
-use quorate_client::Answers;
+use quorate_client::ClientCertificate;
 use quorate_engine::{Failure, Host, Key, Snapshot};
-use quorate_plan::slo::{RulesAs, budget};
+use quorate_plan::slo::{RuleOptions, RulesAs};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, Argo, Env, Event, Object, Observed, StoredObjects, analysis_run,
     certificate_names, co_owner_reference, is_analysed, is_pod_of, owner_reference,
@@ -23,12 +24,15 @@ use quorate_wire::{CertificateFault, MemberRequest};
 use serde_json::{Value, json};
 
 use crate::apply::failure;
-use crate::caches::{Caches, Owner};
+use crate::budgets::Budgets;
+use crate::caches::Caches;
 use crate::denials::Denials;
 use crate::events::Reporter;
+use crate::inputs::{Cached, Inputs};
 use crate::ledger::{Ledger, Task, belongs};
-use crate::members::{Admin, Status, identity};
+use crate::members::{Admin, Status, identity, targets};
 use crate::metrics::Metrics;
+use crate::packed::Owner;
 use crate::{CLAIMS, OBJECTS, OWNERS, SIZES, STATUS};
 
 /// What marks of ours on a claim begin with.
@@ -44,8 +48,9 @@ pub(crate) struct Surroundings {
     pub metrics: Metrics,
     pub env: Env,
     pub rules_as: RulesAs,
+    pub rule_options: RuleOptions,
     pub argo: Argo,
-    pub budgets: Answers,
+    pub budgets: Budgets,
 }
 
 /// The host of one resource.
@@ -53,7 +58,9 @@ pub(crate) struct KubeHost {
     around: Arc<Surroundings>,
     resource: ApiResource,
     resources: Store<DynamicObject>,
+    /// Kept only during a reconcile.
     seen: Option<Seen>,
+    inputs: Option<Inputs>,
     ledger: Ledger,
     denials: Denials,
     admin: Admin,
@@ -67,6 +74,9 @@ const LOOKS: Duration = Duration::from_secs(10);
 struct Judged {
     secret: String,
     at: Instant,
+    content: Result<ClientCertificate, String>,
+    /// When a poll last found the same content.
+    confirmed: Instant,
     fault: Option<CertificateFault>,
 }
 
@@ -112,11 +122,61 @@ impl KubeHost {
             resource: resource.clone(),
             resources: resources.clone(),
             seen: None,
+            inputs: None,
             ledger: Ledger::default(),
             denials: Denials::default(),
             admin: Admin::default(),
             judged: None,
         }
+    }
+
+    /// Whether a reconcile would observe the same as the last one. It parses no cached object, and queries the members.
+    pub async fn is_unchanged(&mut self, kind: &dyn AnyKind, key: &Key) -> bool {
+        if self.denials.is_due() || self.has_secret_changed(key).await {
+            return false;
+        }
+        let cached = self.cached(kind, key);
+        match &mut self.inputs {
+            Some(inputs) => inputs.poll(cached, &self.around.members).await,
+            None => false,
+        }
+    }
+
+    /// Frees the copies of objects that the reconcile needed.
+    pub fn end_reconcile(&mut self) {
+        self.seen = None;
+    }
+
+    fn cached(&self, kind: &dyn AnyKind, key: &Key) -> Cached {
+        let mut hasher = DefaultHasher::new();
+        let at = ObjectRef::new_with(&key.name, self.resource.clone()).within(&key.namespace);
+        if let Some(resource) = self.resources.get(&at) {
+            resource.metadata.resource_version.hash(&mut hasher);
+        }
+        let owner = Owner {
+            app: kind.marks().app.to_owned(),
+            resource: key.clone(),
+        };
+        self.around.caches.hash_versions(&owner, &mut hasher);
+        Cached {
+            versions: hasher.finish(),
+            budget: self.around.budgets.of(&kind.names().kind, key),
+        }
+    }
+
+    /// Reads the TLS Secret again if that is due. A failed read counts as a change.
+    async fn has_secret_changed(&mut self, key: &Key) -> bool {
+        let judged = self.judged.as_mut();
+        let Some(judged) = judged.filter(|judged| judged.confirmed.elapsed() >= LOOKS) else {
+            return false;
+        };
+        let secrets = Api::<Secret>::namespaced(self.around.client.clone(), &key.namespace);
+        let content = identity(&secrets, &judged.secret).await;
+        let is_same = content.is_ok_and(|content| content == judged.content);
+        if is_same {
+            judged.confirmed = Instant::now();
+        }
+        !is_same
     }
 
     fn seen(&self) -> Result<&Seen, Failure> {
@@ -206,7 +266,10 @@ impl KubeHost {
         resource: &Value,
         pods: &BTreeMap<String, Pod>,
     ) -> Option<CertificateFault> {
-        let name = name?;
+        let Some(name) = name else {
+            self.judged = None;
+            return None;
+        };
         let waits = |pod: &Pod| {
             let status = pod.status.as_ref();
             status.is_none_or(|status| status.pod_ip.is_none())
@@ -220,19 +283,24 @@ impl KubeHost {
         }
         let namespace = resource["metadata"]["namespace"].as_str()?;
         let secrets = Api::<Secret>::namespaced(self.around.client.clone(), namespace);
-        let fault = match identity(&secrets, name).await {
-            Ok(Ok(identity)) => {
+        let Ok(content) = identity(&secrets, name).await else {
+            // The previous result stands. The next poll must not be skipped.
+            self.inputs = None;
+            return self.judged.as_ref()?.fault.clone();
+        };
+        let fault = match &content {
+            Ok(identity) => {
                 let domain = &self.around.env.cluster_domain;
                 let names = certificate_names(kind, resource, pods, domain);
                 identity.fault(name, &names, self.now())
             }
-            Ok(Err(why)) => Some(CertificateFault::useless(why)),
-            // Nobody knows: what was found out before stands.
-            Err(_) => return self.judged.as_ref()?.fault.clone(),
+            Err(why) => Some(CertificateFault::useless(why.clone())),
         };
         self.judged = Some(Judged {
             secret: name.to_owned(),
             at: Instant::now(),
+            content,
+            confirmed: Instant::now(),
             fault: fault.clone(),
         });
         fault
@@ -301,6 +369,10 @@ impl Host for KubeHost {
         Some(self.around.rules_as)
     }
 
+    fn rule_options(&self) -> RuleOptions {
+        self.around.rule_options.clone()
+    }
+
     fn now(&self) -> Timestamp {
         Timestamp::now()
     }
@@ -310,6 +382,8 @@ impl Host for KubeHost {
         kind: &dyn AnyKind,
         key: &Key,
     ) -> Result<Option<Snapshot>, Failure> {
+        // Before the caches are read: a change in between then shows at the next poll.
+        let cached = self.cached(kind, key);
         let at = ObjectRef::new_with(&key.name, self.resource.clone()).within(&key.namespace);
         let Some(found) = self.resources.get(&at) else {
             return Ok(None);
@@ -342,7 +416,16 @@ impl Host for KubeHost {
         kind.migrate(&mut resource, stored);
         let mut objects = caches.objects(&owner);
         objects.retain(|object| belongs(object.metadata(), &uid));
-        let members = self.around.members.of(&pods).await;
+        let targets = targets(&pods);
+        let polled = self
+            .inputs
+            .take()
+            .and_then(|inputs| inputs.into_polled(cached));
+        let members = match polled {
+            Some(answers) => answers,
+            None => self.around.members.of(&targets).await,
+        };
+        self.inputs = Some(Inputs::new(cached, targets, &members));
         let shown = match is_analysed(&resource) {
             true => self.around.members.metrics(&pods).await,
             false => BTreeMap::new(),
@@ -363,9 +446,6 @@ impl Host for KubeHost {
             pods: pods.clone(),
             claims: claims.clone(),
         });
-        let names = (&kind.names().kind, &key.namespace, &key.name);
-        let budgets = &self.around.budgets;
-        let budget = budgets.lately(|said| budget(names.0, names.1, names.2, said));
         let observed = Observed {
             stateful_sets,
             pods,
@@ -373,7 +453,7 @@ impl Host for KubeHost {
             objects,
             denials,
             secret,
-            budget,
+            budget: cached.budget,
             members,
             shown,
             argo: self.argo(key, &resource),

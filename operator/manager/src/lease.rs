@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 
-/// How long a lease holds after it was renewed last; the other times follow from it.
+/// The lease duration. The renew deadline and the retry period follow from it in client-go's proportions, 15 : 10 : 2.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Term {
     seconds: u8,
@@ -25,14 +25,14 @@ impl Term {
         Duration::from_secs(self.seconds.into())
     }
 
-    /// Whoever could not renew for this long stops working: well before another may begin.
+    /// The renew deadline: a leader that could not renew for this long stops, well before another may start.
     pub fn deadline(self) -> Duration {
-        self.duration() * 5 / 8
+        self.duration() * 2 / 3
     }
 
-    /// Time between two looks.
+    /// The retry period: the time between two attempts to acquire or renew.
     pub fn period(self) -> Duration {
-        self.duration() / 4
+        self.duration() * 2 / 15
     }
 
     fn spec(
@@ -197,6 +197,13 @@ mod tests {
             assert!(2 * term.period() <= term.deadline(), "{term:?}");
             assert!(term.deadline() < term.duration(), "{term:?}");
         }
+    }
+
+    #[test]
+    fn the_defaults_are_those_of_client_go() {
+        let term = Term::of(crate::settings::LEASE_DURATION_SECONDS);
+        let times = [term.duration(), term.deadline(), term.period()];
+        assert_eq!(times, [15, 10, 2].map(Duration::from_secs));
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod election;
 mod events;
 mod health;
 mod host;
+mod inputs;
 mod lease;
 mod ledger;
 mod listen;
@@ -21,14 +22,16 @@ mod members;
 mod metrics;
 mod neighbours;
 mod operator;
+mod packed;
 mod platform;
 mod requests;
 mod settings;
+mod timeout;
 pub mod watched;
 mod zones;
 
 pub use operator::{run, run_with};
-pub use settings::{LogFormat, Settings};
+pub use settings::{FailurePolicy, LogFormat, Settings};
 
 /// Who writes the objects, in their managed fields (server-side apply): one name per writer.
 const OBJECTS: &str = "quorate/objects";

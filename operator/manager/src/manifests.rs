@@ -24,7 +24,7 @@ use quorate_plan::Registry;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::settings::{LEASE_SECONDS, LOG};
+use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LEASE_SECONDS, LOG};
 
 pub use metadata::{NAME, NAMESPACE};
 use metadata::{inside, named, selector};
@@ -201,10 +201,9 @@ fn deployment(image: &str) -> Deployment {
         spec: Some(PodSpec {
             service_account_name: Some(NAME.to_owned()),
             containers: vec![container(image)],
+            // The image sets the user. OpenShift assigns its own, and refuses a pod that names another.
             security_context: Some(PodSecurityContext {
                 run_as_non_root: Some(true),
-                run_as_user: Some(65532),
-                run_as_group: Some(65532),
                 seccomp_profile: Some(SeccompProfile {
                     type_: "RuntimeDefault".to_owned(),
                     localhost_profile: None,
@@ -273,7 +272,16 @@ fn container(image: &str) -> Container {
             // All namespaces, and no Prometheus.
             plain("QUORATE_NAMESPACE", ""),
             plain("QUORATE_PROMETHEUS", ""),
+            plain("QUORATE_PROMETHEUS_TENANT", ""),
+            plain("QUORATE_PROMETHEUS_FAILURE_POLICY", "Fail"),
+            plain("QUORATE_RULE_LABELS", ""),
+            plain("QUORATE_RUNBOOK_URL", ""),
+            plain("QUORATE_CLUSTER_DOMAIN", CLUSTER_DOMAIN),
             plain("QUORATE_ARGO_INSTANCE_ID", ""),
+            plain(
+                "QUORATE_LEASE_DURATION_SECONDS",
+                &LEASE_DURATION_SECONDS.to_string(),
+            ),
             plain("QUORATE_LEASE_SECONDS", &LEASE_SECONDS.to_string()),
             plain("QUORATE_LOG", LOG),
             plain("QUORATE_LOG_FORMAT", "json"),

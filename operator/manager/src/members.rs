@@ -41,23 +41,40 @@ impl Status {
         self.0.metrics(members).await
     }
 
-    /// Asks all pods that have an address at once.
-    pub async fn of(&self, pods: &BTreeMap<String, Pod>) -> BTreeMap<String, Answer> {
-        let asked = pods.iter().filter_map(|(name, pod)| {
-            let health = health_address(pod)?.to_string();
-            let pod_uid = pod.metadata.uid.clone()?;
-            Some(async move {
-                let status = self.0.status(&health).await;
-                let answer = Answer {
-                    pod_uid,
-                    at: Timestamp::now(),
-                    status: status.map_err(|error| error.to_string()),
-                };
-                (name.clone(), answer)
-            })
+    /// Queries all targets concurrently.
+    pub async fn of(&self, targets: &[Target]) -> BTreeMap<String, Answer> {
+        let asked = targets.iter().map(|target| async move {
+            let status = self.0.status(&target.health).await;
+            let answer = Answer {
+                pod_uid: target.pod_uid.clone(),
+                at: Timestamp::now(),
+                status: status.map_err(|error| error.to_string()),
+            };
+            (target.pod.clone(), answer)
         });
         join_all(asked).await.into_iter().collect()
     }
+}
+
+/// A member's health listener.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub pod: String,
+    pub pod_uid: String,
+    /// `HOST:PORT`.
+    pub health: String,
+}
+
+/// The targets of the pods that have an address.
+pub(crate) fn targets(pods: &BTreeMap<String, Pod>) -> Vec<Target> {
+    let targets = pods.iter().filter_map(|(name, pod)| {
+        Some(Target {
+            pod: name.clone(),
+            pod_uid: pod.metadata.uid.clone()?,
+            health: health_address(pod)?.to_string(),
+        })
+    });
+    targets.collect()
 }
 
 /// The members' admin listeners of one resource.

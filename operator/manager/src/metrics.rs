@@ -16,6 +16,7 @@ pub(crate) struct Metrics {
     reconcile: HistogramVec,
     refusals: IntCounterVec,
     actions: IntCounterVec,
+    skipped: IntCounterVec,
     drift: IntCounterVec,
     requests: IntCounterVec,
     /// 1 while this operator holds the lease.
@@ -43,6 +44,11 @@ impl Metrics {
             "quorate_operator_actions_total",
             "Acts that were carried out.",
             &["kind", "action"],
+        )?;
+        let skipped = counter(
+            "quorate_operator_reconciles_skipped_total",
+            "Polls that found a settled resource unchanged.",
+            &["kind"],
         )?;
         let drift = counter(
             "quorate_operator_drift_total",
@@ -95,6 +101,7 @@ impl Metrics {
             reconcile,
             refusals,
             actions,
+            skipped,
             drift,
             requests,
             leads,
@@ -107,6 +114,10 @@ impl Metrics {
         self.reconcile
             .with_label_values(&[kind, result])
             .observe(took.as_secs_f64());
+    }
+
+    pub fn skipped(&self, kind: &str) {
+        self.skipped.with_label_values(&[kind]).inc();
     }
 
     pub fn refused(&self, kind: &str, refusal: &str) {
@@ -141,12 +152,14 @@ impl Metrics {
     /// What keeps scheduled experiments from a resource, if anything does.
     pub fn refuses_chaos(&self, kind: &str, key: &Key, by: Option<&str>) {
         let resource = resource(kind, key);
-        if let Some(refusal) = by {
-            self.chaos.with_label_values(&[&*resource, refusal]).set(1);
-        } else {
-            // There is no other that refuses them.
-            let refusal = Refusal::BudgetBurns.name();
-            let _ = self.chaos.remove_label_values(&[&*resource, refusal]);
+        for refusal in [Refusal::BudgetBurns, Refusal::BudgetUnknown].map(Refusal::name) {
+            let labels = [&*resource, refusal];
+            if by == Some(refusal) {
+                self.chaos.with_label_values(&labels).set(1);
+            } else {
+                // It fails if the series does not exist.
+                let _ = self.chaos.remove_label_values(&labels);
+            }
         }
     }
 

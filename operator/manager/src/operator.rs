@@ -7,12 +7,12 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use futures::{FutureExt, Stream, StreamExt, future, stream};
 use http::{Request, Response};
+use jiff::Timestamp;
 use kube::Client;
 use kube::api::{ApiResource, DynamicObject};
 use kube::client::{Body, ClientBuilder, DynBody};
 use kube::runtime::controller::{self, Action, Config, applier};
 use kube::runtime::reflector::{ObjectRef, Store};
-use quorate_client::Answers;
 use quorate_engine::{Failure, Key, Memory, Round, reconcile};
 use quorate_plan::{AnyKind, Argo, Registry, kinds};
 use tokio::signal::unix::{SignalKind, signal};
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tower::{BoxError, Service};
 
-use crate::budgets;
+use crate::budgets::Budgets;
 use crate::caches::{Caches, Touched, resources};
 use crate::check::check;
 use crate::election::Election;
@@ -34,6 +34,7 @@ use crate::metrics::Metrics;
 use crate::neighbours::Neighbours;
 use crate::requests::Counted;
 use crate::settings::Settings;
+use crate::timeout::{REQUEST_TIMEOUT, TimeoutLayer};
 use crate::{listen, platform, zones};
 
 /// What changes at once is looked at once.
@@ -59,7 +60,9 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
         .context("no cluster: set KUBECONFIG, or run as a pod with a ServiceAccount")?;
     let client = ClientBuilder::try_from(config)?;
     if settings.check {
-        return check(settings.namespace(), kinds(), &client.build()).await;
+        settings.validate()?;
+        let client = client.with_layer(&TimeoutLayer(REQUEST_TIMEOUT)).build();
+        return check(settings.namespace(), kinds(), &client).await;
     }
     run_with(settings, kinds(), client).await
 }
@@ -77,6 +80,7 @@ where
     S: Service<Request<Body>, Response = Response<Box<DynBody>>, Error = BoxError> + Send + 'static,
     S::Future: Send + 'static,
 {
+    settings.validate()?;
     let metrics = Metrics::new()?;
     let (alive, looked) = watch::channel(None);
     let health = Health {
@@ -86,7 +90,10 @@ where
     let listener = listen::bind(settings.listen)
         .await
         .with_context(|| format!("--listen {}", settings.listen))?;
-    let client = client.with_layer(&Counted(metrics.clone())).build();
+    let client = client
+        .with_layer(&TimeoutLayer(REQUEST_TIMEOUT))
+        .with_layer(&Counted(metrics.clone()))
+        .build();
     let stop = on_signal()?;
     tokio::select! {
         served = health.serve(listener) => served,
@@ -119,7 +126,7 @@ async fn lead(
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
     let (namespace, me) = (&settings.lease_namespace, &settings.identity);
-    let term = Term::of(settings.lease_seconds);
+    let term = Term::of(settings.lease_duration()?);
     let mut election = Election::new(client.clone(), namespace, me, term);
     loop {
         tracing::info!(%namespace, identity = %me, "waiting for the lease");
@@ -191,12 +198,13 @@ async fn work(
         metrics: metrics.clone(),
         env: settings.env(platform),
         rules_as: neighbours.rules_as,
+        rule_options: settings.rule_options(),
         argo: Argo::of(
             neighbours.analyses,
-            settings.prometheus().map(ToString::to_string),
+            settings.prometheus_for_argo(),
             settings.argo_instance_id().map(str::to_owned),
         ),
-        budgets: Answers::default(),
+        budgets: Budgets::new(settings.prometheus()?, settings.prometheus_failure_policy),
     });
     let mut queues = BTreeMap::new();
     let works = kinds.iter().map(|kind| {
@@ -224,10 +232,9 @@ async fn work(
         stop.cancelled().await;
         tokio::time::sleep(DRAIN).await;
     };
-    let budgets = budgets::keep(&around.budgets, settings.prometheus());
     tokio::select! {
         _ = works => {}
-        kept = budgets => return kept,
+        () = around.budgets.poll() => {}
         () = zones::annotate_pods(&client, namespace, &around.caches) => bail!("the watch of EndpointSlices ended"),
         () = spread(touched, queues) => bail!("the watches ended"),
         () = drained => tracing::warn!("did not finish in time: going without; the next operator decides anew"),
@@ -259,6 +266,8 @@ struct State {
     host: KubeHost,
     memory: Memory,
     failures: u32,
+    /// The last requeue delay, without jitter.
+    delay: Duration,
 }
 
 /// A failed round, and how long to wait after it.
@@ -315,10 +324,18 @@ impl Work {
             host,
             memory,
             failures,
+            delay,
         } = &mut *state;
         let (begun, metrics) = (Instant::now(), &work.around.metrics);
-        let round = reconcile(host, work.kind, &key, memory).await;
         let kind = &work.resource.kind;
+        if memory.is_settled(Timestamp::now()) && host.is_unchanged(work.kind, &key).await {
+            metrics.skipped(kind);
+            *delay = memory.next_delay(*delay, Timestamp::now());
+            return Ok(Action::requeue(jittered(*delay)));
+        }
+        // Boxed, because the future is large and most calls return above.
+        let round = Box::pin(reconcile(host, work.kind, &key, memory)).await;
+        host.end_reconcile();
         metrics.round(kind, result(&round), begun.elapsed());
         match round {
             Ok(Round::Gone) => {
@@ -326,7 +343,7 @@ impl Work {
                 Ok(Action::await_change())
             }
             Ok(Round::Rejected(_)) => {
-                *failures = 0;
+                (*failures, *delay) = (0, REPORT);
                 Ok(Action::requeue(jittered(REPORT)))
             }
             Ok(Round::Done {
@@ -336,7 +353,7 @@ impl Work {
                 asks,
                 chaos_refused_by,
             }) => {
-                *failures = 0;
+                (*failures, *delay) = (0, requeue_after);
                 metrics.asks(kind, &key, asks);
                 metrics.refuses_chaos(kind, &key, chaos_refused_by.as_deref());
                 for refused in refusals {
@@ -369,8 +386,9 @@ impl Work {
         let state = resources.entry(key.clone()).or_insert_with(|| {
             Arc::new(tokio::sync::Mutex::new(State {
                 host: KubeHost::new(&self.around, &self.resource, &self.store),
-                memory: Memory::default(),
+                memory: Memory::with_backoff(),
                 failures: 0,
+                delay: Duration::ZERO,
             }))
         });
         Arc::clone(state)

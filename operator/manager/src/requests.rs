@@ -47,11 +47,7 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let metrics = self.metrics.clone();
-        let watches = request
-            .uri()
-            .query()
-            .is_some_and(|query| query.contains("watch=true"));
-        let verb = verb(request.method(), watches);
+        let verb = verb(request.method(), is_watch(&request));
         let resource = resource(request.uri().path()).to_owned();
         let answer = self.inner.call(request);
         async move {
@@ -65,6 +61,11 @@ where
         }
         .boxed()
     }
+}
+
+pub(crate) fn is_watch<B>(request: &Request<B>) -> bool {
+    let query = request.uri().query().unwrap_or_default();
+    query.split('&').any(|parameter| parameter == "watch=true")
 }
 
 fn verb(method: &Method, watches: bool) -> &'static str {

@@ -1,16 +1,22 @@
 //! What can be set: by flag, or by the environment variable that `--help` names.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
+use anyhow::{Context, bail, ensure};
 use clap::{Parser, ValueEnum};
-use http::Uri;
-use http::uri::InvalidUri;
+use http::{HeaderName, HeaderValue, Uri};
+use quorate_client::Prometheus;
+use quorate_plan::slo::{Labels, RuleOptions};
 use quorate_plan::{Env, Platform};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// How long the lease holds, in seconds.
+/// client-go's default lease duration.
+pub(crate) const LEASE_DURATION_SECONDS: u8 = 15;
+/// The default of the deprecated `--lease-seconds`. Existing Deployments state it, so it selects no duration.
 pub(crate) const LEASE_SECONDS: u8 = 8;
+pub(crate) const CLUSTER_DOMAIN: &str = "cluster.local";
 /// What is logged.
 pub(crate) const LOG: &str = "info,kube=warn";
 
@@ -21,6 +27,16 @@ pub enum LogFormat {
     Human,
     /// One JSON object a line.
     Json,
+}
+
+/// What the error-budget gate does while Prometheus gives no complete answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "verbatim")]
+pub enum FailurePolicy {
+    /// Upgrades, scaling in and scheduled chaos wait.
+    Fail,
+    /// They continue unless a page is known to fire.
+    Ignore,
 }
 
 /// The Quorate operator: makes what RaftClusters and their like ask for so, in the cluster that KUBECONFIG or its own
@@ -54,7 +70,8 @@ pub struct Settings {
         long,
         env = "QUORATE_CLUSTER_DOMAIN",
         value_name = "DOMAIN",
-        default_value = "cluster.local"
+        default_value = CLUSTER_DOMAIN,
+        value_parser = domain
     )]
     pub cluster_domain: String,
 
@@ -71,8 +88,12 @@ pub struct Settings {
     )]
     pub lease_namespace: String,
 
-    /// How long the lease holds after its holder was last seen: then another operator takes over; each of them asks the API
-    /// server four times in that time
+    /// How long a standby waits after the leader's last renewal; the leader renews every 2/15 of it, and stops after 2/3
+    /// of it without a renewal
+    #[arg(long, env = "QUORATE_LEASE_DURATION_SECONDS", value_name = "SECONDS", default_value_t = LEASE_DURATION_SECONDS, value_parser = clap::value_parser!(u8).range(2..=60))]
+    pub lease_duration_seconds: u8,
+
+    /// Deprecated: any value but 8 sets the lease duration
     #[arg(long, env = "QUORATE_LEASE_SECONDS", value_name = "SECONDS", default_value_t = LEASE_SECONDS, value_parser = clap::value_parser!(u8).range(2..=60))]
     pub lease_seconds: u8,
 
@@ -80,10 +101,48 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_IDENTITY", value_name = "NAME")]
     pub identity: String,
 
-    /// A Prometheus that follows the operator's rules, by http: while it pages somebody for a resource's failures, no upgrade
-    /// of it and no scaling in goes on; none is asked when absent or empty
+    /// The http or https URL of a Prometheus that evaluates the operator's rules; upgrades and scaling in wait while a
+    /// burn-rate page fires; none when absent or empty
     #[arg(long, env = "QUORATE_PROMETHEUS", value_name = "URL", value_parser = url)]
     pub prometheus: Option<Uri>,
+
+    /// PEM certificates that verify Prometheus, instead of the system's
+    #[arg(long, env = "QUORATE_PROMETHEUS_CA_FILE", value_name = "FILE")]
+    pub prometheus_ca_file: Option<PathBuf>,
+
+    /// A file with a bearer token for Prometheus; it is read for every query
+    #[arg(long, env = "QUORATE_PROMETHEUS_TOKEN_FILE", value_name = "FILE")]
+    pub prometheus_token_file: Option<PathBuf>,
+
+    /// The tenant of a multi-tenant Prometheus; none when absent or empty
+    #[arg(long, env = "QUORATE_PROMETHEUS_TENANT", value_name = "TENANT")]
+    pub prometheus_tenant: Option<String>,
+
+    /// The HTTP header that carries the tenant
+    #[arg(
+        long,
+        env = "QUORATE_PROMETHEUS_TENANT_HEADER",
+        value_name = "HEADER",
+        default_value = "X-Scope-OrgID"
+    )]
+    pub prometheus_tenant_header: HeaderName,
+
+    /// Whether upgrades and scaling in wait while Prometheus gives no complete answer
+    #[arg(
+        long,
+        env = "QUORATE_PROMETHEUS_FAILURE_POLICY",
+        value_name = "POLICY",
+        default_value = "Fail"
+    )]
+    pub prometheus_failure_policy: FailurePolicy,
+
+    /// Labels for each resource's PrometheusRule, as KEY=VALUE,KEY=VALUE
+    #[arg(long, env = "QUORATE_RULE_LABELS", value_name = "LABELS", value_parser = RuleOptions::parse_labels)]
+    pub rule_labels: Option<Labels>,
+
+    /// The URL of a copy of docs/runbooks; alerts then link to URL/ALERT.md in `runbook_url`
+    #[arg(long, env = "QUORATE_RUNBOOK_URL", value_name = "URL", value_parser = url)]
+    pub runbook_url: Option<Uri>,
 
     /// The instance id of the controller of Argo Rollouts that runs our AnalysisRuns, where it has one; they judge upgrades
     /// wherever Argo Rollouts is installed and a Prometheus is named
@@ -123,11 +182,33 @@ pub struct Settings {
 }
 
 /// An empty one is [`Uri::default`]: manifests name every variable, also those that say nothing.
-fn url(text: &str) -> Result<Uri, InvalidUri> {
+fn url(text: &str) -> anyhow::Result<Uri> {
     if text.is_empty() {
         return Ok(Uri::default());
     }
-    text.parse()
+    let url: Uri = text.parse()?;
+    ensure!(
+        matches!(url.scheme_str(), Some("http" | "https")) && url.query().is_none(),
+        "write it as http[s]://HOST[:PORT][/PATH]"
+    );
+    Ok(url)
+}
+
+fn domain(text: &str) -> anyhow::Result<String> {
+    let is_label = |label: &str| {
+        let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        !label.is_empty() && label.bytes().all(is_allowed)
+    };
+    ensure!(
+        text.split('.').all(is_label),
+        "write it as a lower-case DNS name without a final dot, such as {CLUSTER_DOMAIN}"
+    );
+    Ok(text.to_owned())
+}
+
+/// The text of a URL setting, unless it is absent or empty.
+fn url_text(url: Option<&Uri>) -> Option<String> {
+    url.map(Uri::to_string).filter(|text| text != "/")
 }
 
 impl Settings {
@@ -156,11 +237,72 @@ impl Settings {
         self.namespace.as_deref().filter(|name| !name.is_empty())
     }
 
-    /// Whom to ask for budgets.
-    pub(crate) fn prometheus(&self) -> Option<&Uri> {
-        self.prometheus
-            .as_ref()
-            .filter(|url| **url != Uri::default())
+    /// Checks the settings that depend on each other or on files.
+    pub(crate) fn validate(&self) -> anyhow::Result<()> {
+        self.lease_duration()?;
+        if let Some(prometheus) = self.prometheus()? {
+            prometheus.validate()?;
+        }
+        Ok(())
+    }
+
+    /// The lease duration in seconds.
+    pub(crate) fn lease_duration(&self) -> anyhow::Result<u8> {
+        match (self.lease_seconds, self.lease_duration_seconds) {
+            (LEASE_SECONDS, seconds) | (seconds, LEASE_DURATION_SECONDS) => Ok(seconds),
+            _ => bail!(
+                "--lease-seconds and --lease-duration-seconds are both set; remove --lease-seconds"
+            ),
+        }
+    }
+
+    /// The Prometheus that has the error budgets.
+    pub(crate) fn prometheus(&self) -> anyhow::Result<Option<Prometheus>> {
+        let Some(url) = url_text(self.prometheus.as_ref()) else {
+            ensure!(
+                !self.has_prometheus_credentials(),
+                "a CA file, token or tenant is set for Prometheus, but no URL; set --prometheus"
+            );
+            return Ok(None);
+        };
+        // Not in the value parser, whose error would print the password.
+        let authority = self.prometheus.as_ref().and_then(Uri::authority);
+        ensure!(
+            authority.is_none_or(|authority| !authority.as_str().contains('@')),
+            "--prometheus takes no user or password; use --prometheus-token-file"
+        );
+        let tenant = self.tenant().map(HeaderValue::from_str).transpose();
+        let tenant = tenant.context("--prometheus-tenant is not a valid header value")?;
+        Ok(Some(Prometheus {
+            url,
+            ca_file: self.prometheus_ca_file.clone(),
+            token_file: self.prometheus_token_file.clone(),
+            tenant: tenant.map(|tenant| (self.prometheus_tenant_header.clone(), tenant)),
+        }))
+    }
+
+    /// The URL for AnalysisRuns. They are created in users' namespaces, so they never get the operator's credentials.
+    pub(crate) fn prometheus_for_argo(&self) -> Option<String> {
+        url_text(self.prometheus.as_ref()).filter(|_| !self.has_prometheus_credentials())
+    }
+
+    fn has_prometheus_credentials(&self) -> bool {
+        self.prometheus_ca_file.is_some()
+            || self.prometheus_token_file.is_some()
+            || self.tenant().is_some()
+    }
+
+    fn tenant(&self) -> Option<&str> {
+        self.prometheus_tenant
+            .as_deref()
+            .filter(|tenant| !tenant.is_empty())
+    }
+
+    pub(crate) fn rule_options(&self) -> RuleOptions {
+        RuleOptions {
+            labels: self.rule_labels.clone().unwrap_or_default(),
+            runbook_url: url_text(self.runbook_url.as_ref()),
+        }
     }
 
     /// Who runs our AnalysisRuns, if not the controller without an id.
@@ -183,19 +325,73 @@ impl Settings {
 mod tests {
     use super::*;
 
+    fn parse(flags: &str) -> anyhow::Result<Settings> {
+        let fixed = ["quorate-operator", "--identity=a"];
+        let settings = Settings::try_parse_from(fixed.into_iter().chain(flags.split_whitespace()))?;
+        settings.validate()?;
+        Ok(settings)
+    }
+
     #[test]
-    fn what_is_empty_says_nothing() {
-        let given = |value: &str| {
-            let names = ["namespace", "prometheus", "argo-instance-id"];
-            let given = names.map(|name| format!("--{name}={value}"));
-            let own = ["quorate-operator", "--identity=a"].map(str::to_owned);
-            Settings::parse_from(own.into_iter().chain(given))
-        };
-        let empty = given("");
-        assert_eq!((empty.namespace(), empty.prometheus()), (None, None));
-        assert_eq!(empty.argo_instance_id(), None);
-        let said = given("team");
-        assert_eq!(said.namespace(), Some("team"));
-        assert!(said.prometheus().is_some());
+    fn an_empty_value_is_the_same_as_none() {
+        let flags = "--namespace= --prometheus= --argo-instance-id= --prometheus-tenant= --rule-labels= --runbook-url=";
+        let empty = parse(flags).unwrap();
+        assert_eq!((empty.namespace(), empty.argo_instance_id()), (None, None));
+        assert!(empty.prometheus().unwrap().is_none());
+        assert_eq!(empty.rule_options(), RuleOptions::default());
+        assert_eq!(parse("--namespace=team").unwrap().namespace(), Some("team"));
+    }
+
+    #[test]
+    fn the_deprecated_lease_setting_keeps_a_chosen_duration() {
+        for (flags, seconds) in [
+            ("", 15),
+            ("--lease-seconds=8", 15),
+            ("--lease-seconds=30", 30),
+            ("--lease-seconds=8 --lease-duration-seconds=8", 8),
+        ] {
+            assert_eq!(
+                parse(flags).unwrap().lease_duration().unwrap(),
+                seconds,
+                "{flags}"
+            );
+        }
+    }
+
+    #[test]
+    fn argo_gets_only_a_prometheus_without_credentials() {
+        let url = |flags| parse(flags).unwrap().prometheus_for_argo();
+        assert_eq!(url("--prometheus=http://p:9090").unwrap(), "http://p:9090/");
+        assert_eq!(
+            url("--prometheus=http://p:9090 --prometheus-tenant=a"),
+            None
+        );
+    }
+
+    #[test]
+    fn unusable_settings_are_refused_with_their_cause() {
+        for (flags, cause) in [
+            ("--lease-seconds=30 --lease-duration-seconds=20", "both set"),
+            ("--prometheus=p:9090", "http[s]://HOST"),
+            ("--prometheus=http://user:s3cret@p", "no user or password"),
+            ("--prometheus-tenant=a", "no URL"),
+            (
+                "--prometheus=http://p --prometheus-ca-file=ca.crt",
+                "not https",
+            ),
+            (
+                "--prometheus=http://p --prometheus-token-file=missing",
+                "token file missing",
+            ),
+            ("--cluster-domain=", "DNS name"),
+            ("--cluster-domain=cluster.local.", "DNS name"),
+            ("--runbook-url=runbooks", "http[s]://HOST"),
+        ] {
+            let error = format!("{:#}", parse(flags).unwrap_err());
+            assert!(
+                error.contains(cause) && !error.contains("s3cret"),
+                "{flags}: {error}"
+            );
+        }
     }
 }

@@ -26,7 +26,7 @@ pub struct Observed {
     pub denials: BTreeMap<String, String>,
     /// What is wrong with the Secret that holds the members' certificates.
     pub secret: Option<CertificateFault>,
-    /// How it stands with what the resource promises; none where nobody knows, which keeps nothing from being done.
+    /// The error budget. `None` if no Prometheus is configured, or if it has no series for this resource.
     pub budget: Option<Budget>,
     /// What each pod's member answered, by the pod's name.
     pub members: BTreeMap<String, Answer>,
@@ -39,13 +39,13 @@ pub struct Observed {
     pub behind: Vec<String>,
 }
 
-/// How it stands with what a resource promises its clients, of the objective that fares worst.
+/// The error budget of a resource's worst objective.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Budget {
-    /// The share of the failures that may still come: 1 at first, less than nothing when more came than may.
-    pub left: f64,
-    /// Whether they come so fast that somebody is paged.
-    pub burns: bool,
+    /// The remaining share: 1 at first, negative when overspent. `None` if the series is missing.
+    pub left: Option<f64>,
+    /// Whether a burn-rate page is firing. `None` if Prometheus gave no complete answer.
+    pub burns: Option<bool>,
 }
 
 /// A member's answer to `GET /status`.

@@ -39,11 +39,13 @@ pub enum Refusal {
     MembersMissing,
     /// Clients get so many failures that somebody is paged.
     BudgetBurns,
+    /// A Prometheus is configured but gave no complete answer, so a page may be firing.
+    BudgetUnknown,
 }
 
 impl Refusal {
     /// Those of a pool whose members form a group.
-    pub const OF_GROUPS: [Refusal; 16] = [
+    pub const OF_GROUPS: [Refusal; 17] = [
         Refusal::CachesBehind,
         Refusal::Paused,
         Refusal::ForeignClaim,
@@ -60,10 +62,11 @@ impl Refusal {
         Refusal::RestartBlocked,
         Refusal::BadCertificates,
         Refusal::BudgetBurns,
+        Refusal::BudgetUnknown,
     ];
 
     /// Those of a pool of members that are independent of each other.
-    pub const OF_POOLS: [Refusal; 11] = [
+    pub const OF_POOLS: [Refusal; 12] = [
         Refusal::CachesBehind,
         Refusal::Paused,
         Refusal::ForeignClaim,
@@ -75,10 +78,11 @@ impl Refusal {
         Refusal::BadCertificates,
         Refusal::MembersMissing,
         Refusal::BudgetBurns,
+        Refusal::BudgetUnknown,
     ];
 
     /// Those of a kind that has pools of both sorts.
-    pub const OF_BOTH: [Refusal; 17] = [
+    pub const OF_BOTH: [Refusal; 18] = [
         Refusal::CachesBehind,
         Refusal::Paused,
         Refusal::ForeignClaim,
@@ -96,6 +100,7 @@ impl Refusal {
         Refusal::BadCertificates,
         Refusal::MembersMissing,
         Refusal::BudgetBurns,
+        Refusal::BudgetUnknown,
     ];
 
     /// The name in CamelCase.
@@ -118,6 +123,7 @@ impl Refusal {
             Refusal::BadCertificates => "BadCertificates",
             Refusal::MembersMissing => "MembersMissing",
             Refusal::BudgetBurns => "BudgetBurns",
+            Refusal::BudgetUnknown => "BudgetUnknown",
         }
     }
 
@@ -129,6 +135,7 @@ impl Refusal {
             | Refusal::GroupKnown
             | Refusal::NoLeader
             | Refusal::BadCertificates
+            | Refusal::BudgetUnknown
             | Refusal::QuorumAtRisk => true,
             Refusal::CachesBehind
             | Refusal::Paused

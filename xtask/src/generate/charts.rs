@@ -10,14 +10,16 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use quorate_manager::manifests::{NAME, NAMESPACE};
 use quorate_manager::watched;
 use quorate_plan::Registry;
-use quorate_plan::slo::REVISION;
+use quorate_plan::slo::{REVISION, RUNBOOKS};
 use serde_json::{Value, json};
 
-use settings::{expression, settings, taken_out};
+use settings::{expression, helper, include_helpers, settings, taken_out};
 
 use super::Files;
 
 const OPERATOR: &str = "charts/quorate";
+/// The first line of every template that reads values.
+const DEFAULTS: &str = "{{- include \"quorate.defaults\" . }}\n";
 const DEFINITIONS: &str = "charts/quorate-crds";
 
 /// The operator's chart, of the objects that examples/operator.yaml has. Its notes and what else is not of them is written by hand.
@@ -27,8 +29,10 @@ pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files>
     let deployment = deployment.context("the operator has a Deployment")?;
     let mut settings = settings();
     taken_out(&mut settings, deployment)?;
+    let named_templates = settings::defaults(&settings) + &include_helpers(deployment)?;
     let check = check(deployment)?;
-    let mut all = String::new();
+    objects.iter_mut().for_each(add_scope_to_names);
+    let mut all = format!("{DEFAULTS}{{{{- include \"quorate.refuseOverlap\" . }}}}\n");
     for object in &objects {
         all += &match object["kind"].as_str() {
             // `helm install --create-namespace` makes it, or whoever installs.
@@ -43,7 +47,7 @@ pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files>
         };
     }
     // Whoever has the Prometheus operator wants both.
-    let followed = document(&monitor(kinds))? + &document(&rules())?;
+    let followed = document(&monitor(kinds))? + &link_runbooks(&document(&rules())?);
     let files = [
         (
             "Chart.yaml",
@@ -55,17 +59,20 @@ pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files>
         ),
         ("values.yaml", settings::values(&settings, mark)?),
         ("values.schema.json", settings::schema(&settings, mark)?),
+        ("templates/_generated.tpl", template(&named_templates, mark)),
         ("templates/operator.yaml", template(&all, mark)),
         (
             "templates/podmonitor.yaml",
             template(
-                &format!("{{{{- if .Values.podMonitor.enabled }}}}\n{followed}{{{{- end }}}}\n"),
+                &format!(
+                    "{DEFAULTS}{{{{- if .Values.podMonitor.enabled }}}}\n{followed}{{{{- end }}}}\n"
+                ),
                 mark,
             ),
         ),
         (
             "templates/tests/check.yaml",
-            template(&document(&check)?, mark),
+            template(&format!("{DEFAULTS}{}", document(&check)?), mark),
         ),
     ];
     Ok(under(OPERATOR, files))
@@ -131,6 +138,37 @@ fn document(object: &Value) -> Result<String> {
     Ok(format!("---\n{}", expression(&text)))
 }
 
+/// Appends the watched namespace to cluster-scoped names and to references to them, so that several releases can coexist.
+/// A release for all namespaces keeps the plain names.
+fn add_scope_to_names(object: &mut Value) {
+    let paths: &[&str] = match object["kind"].as_str() {
+        Some("ClusterRole" | "ValidatingAdmissionPolicy") => &["/metadata/name"],
+        Some("ClusterRoleBinding") => &["/metadata/name", "/roleRef/name"],
+        Some("ValidatingAdmissionPolicyBinding") => &["/metadata/name", "/spec/policyName"],
+        _ => &[],
+    };
+    for path in paths {
+        if let Some(Value::String(name)) = object.pointer_mut(path) {
+            name.push_str(&helper("scope"));
+        }
+    }
+}
+
+/// Adds `runbook_url` after every `runbook` annotation, if the value `runbookUrl` is set.
+fn link_runbooks(rules: &str) -> String {
+    let annotation = format!("runbook: {RUNBOOKS}/");
+    let lines = rules
+        .lines()
+        .map(|line| match line.split_once(&annotation) {
+            Some((indent, file)) => format!(
+                "{line}\n{indent}{{{{- with .Values.runbookUrl }}}}\n\
+             {indent}runbook_url: \"{{{{ trimSuffix `/` . }}}}/{file}\"\n{indent}{{{{- end }}}}\n"
+            ),
+            None => format!("{line}\n"),
+        });
+    lines.collect()
+}
+
 /// The operator's rights where it works on one namespace alone.
 fn in_one_namespace(binding: &Value) -> Value {
     let mut binding = binding.clone();
@@ -164,7 +202,7 @@ fn check(deployment: &Value) -> Result<Value> {
     }))
 }
 
-/// Every pod of ours tells its metrics at its port `health`: one object finds the operator and the members of all namespaces.
+/// Every pod of ours tells its metrics at its port `health`: one object finds the operator and the members that it manages.
 fn monitor(kinds: Registry) -> Value {
     let members = kinds.iter().map(|kind| kind.marks().app);
     let pods: Vec<_> = std::iter::once(NAME).chain(members).collect();
@@ -172,7 +210,7 @@ fn monitor(kinds: Registry) -> Value {
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PodMonitor",
         "metadata": { "name": "quorate", "namespace": NAMESPACE, "labels": settings::value("podMonitor.labels") },
         "spec": {
-            "namespaceSelector": { "any": true },
+            "namespaceSelector": helper("monitoredNamespaces"),
             "selector": { "matchExpressions": [{ "key": "app.kubernetes.io/name", "operator": "In", "values": pods }] },
             "podMetricsEndpoints": [{
                 "port": "health",
@@ -189,7 +227,7 @@ fn monitor(kinds: Registry) -> Value {
 fn rules() -> Value {
     json!({
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PrometheusRule",
-        "metadata": { "name": "quorate", "namespace": NAMESPACE, "labels": settings::value("podMonitor.labels") },
+        "metadata": { "name": "quorate", "namespace": NAMESPACE, "labels": helper("ruleLabels") },
         "spec": watched::slo().rules(),
     })
 }

@@ -81,6 +81,10 @@ fn docker_ignores_nothing_that_a_build_reads() {
     for file in ["Cargo.toml", "Cargo.lock", ".cargo", "crds", "examples"] {
         assert!(!ignored.contains(file), "{file} is ignored");
     }
+    assert!(
+        ignored.contains("!docs/runbooks/*.md"),
+        "the CLI embeds them"
+    );
 }
 
 #[derive(Deserialize)]

@@ -307,7 +307,13 @@ pub const PARTS: &[Part] = &[
             VARIANTS,
             Cargo(
                 PROCESSES,
-                &["--ignored", "--nocapture", "--test-threads=1", "releases::"],
+                &[
+                    "--ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "releases::",
+                    "adoption::",
+                ],
             ),
             Cargo(
                 KUBERNETES,
@@ -395,7 +401,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "many",
-        about: "200 resources",
+        about: "the operator's CPU and memory at 100 and 1,000 idle or paused resources",
         steps: &[
             BINARIES,
             Cargo(
@@ -403,7 +409,22 @@ pub const PARTS: &[Part] = &[
                 &[
                     "--include-ignored",
                     "--nocapture",
-                    "many_clusters_cost_so_much",
+                    "many_clusters_cost_so_much_when_idle_or_paused",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "stuck",
+        about: "the operator's CPU and memory at 100 and 1,000 stuck resources",
+        steps: &[
+            BINARIES,
+            Cargo(
+                KUBERNETES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "many_clusters_cost_so_much_when_stuck",
                 ],
             ),
         ],

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, run};
 use crate::install::{SYSTEM, path};
@@ -36,9 +36,13 @@ pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
 
     let more = "namespace=team,podMonitor.enabled=true,dashboards=true,nodeSelector.disk=fast";
     let more = rendered(cluster, &operator, more)?;
-    let bound = &more["RoleBinding quorate-operator"];
+    let bound = &more["RoleBinding quorate-operator-in-team"];
     ensure!(bound["metadata"]["namespace"] == "team", "{bound}");
-    ensure!(!more.contains_key("ClusterRoleBinding quorate-operator"));
+    ensure!(
+        !more
+            .keys()
+            .any(|name| name.starts_with("ClusterRoleBinding"))
+    );
     let pods = &more["Deployment quorate-operator"]["spec"]["template"]["spec"];
     ensure!(pods["nodeSelector"]["disk"] == "fast", "{pods}");
     let dashboard = &more["ConfigMap quorate-raft-cluster"]["data"]["raft-cluster.json"];
@@ -50,13 +54,97 @@ pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
     let rendered = &more["PrometheusRule quorate"]["spec"];
     ensure!(*rendered == meant(rules), "{rendered}");
 
-    for wrong in ["replica=3", "replicas=-1", "image=", "leaseSeconds=soon"] {
+    values_reach_their_objects(cluster, &operator)?;
+    let refused = [
+        "replica=3",
+        "replicas=-1",
+        "image=",
+        "leaseSeconds=soon",
+        "clusterDomain=a..b",
+        "env[0].name=QUORATE_LOG",
+    ];
+    for wrong in refused {
         let output = cluster.helm(&template(&operator, wrong)).output()?;
         let said = String::from_utf8(output.stderr)?;
-        let name = wrong.split('=').next().unwrap_or_default();
+        let name = wrong.split(['=', '[']).next().unwrap_or_default();
         let is_told = !output.status.success() && said.contains(name);
         ensure!(is_told, "{wrong}: {said}");
     }
+    Ok(())
+}
+
+fn values_reach_their_objects(cluster: &Cluster, chart: &str) -> Result<()> {
+    let values = [
+        "clusterDomain=corp.example,imagePullSecrets[0].name=pull,priorityClassName=high,podAnnotations.team=db",
+        "podSecurityContext.runAsUser=1234,env[0].name=QUORATE_CONCURRENCY,env[0].value=two",
+        "prometheus=https://prometheus,prometheusCaSecret=ca,prometheusTokenSecret=bearer,prometheusTenant=db",
+        "podMonitor.enabled=true,podMonitor.labels.release=kps,ruleLabels.tier=db",
+        "dashboards=true,runbookUrl=https://wiki.example/runbooks/,namespace=team",
+    ];
+    let objects = rendered(cluster, chart, &values.join(","))?;
+    let template = &objects["Deployment quorate-operator"]["spec"]["template"];
+    for (path, expected) in [
+        ("/metadata/annotations/team", json!("db")),
+        ("/metadata/annotations/prometheus.io~1scrape", json!("true")),
+        ("/spec/imagePullSecrets/0/name", json!("pull")),
+        ("/spec/priorityClassName", json!("high")),
+        ("/spec/securityContext/runAsUser", json!(1234)),
+        ("/spec/securityContext/runAsNonRoot", json!(true)),
+        ("/spec/volumes/1/secret/secretName", json!("bearer")),
+        (
+            "/spec/containers/0/volumeMounts/1/mountPath",
+            json!("/etc/quorate/prometheus-token"),
+        ),
+    ] {
+        ensure!(
+            template.pointer(path) == Some(&expected),
+            "{path}: {template}"
+        );
+    }
+    let env = template["spec"]["containers"][0]["env"].as_array();
+    for (name, value) in [
+        ("QUORATE_CLUSTER_DOMAIN", "corp.example"),
+        ("QUORATE_CONCURRENCY", "two"),
+        (
+            "QUORATE_PROMETHEUS_CA_FILE",
+            "/etc/quorate/prometheus-ca/ca.crt",
+        ),
+        (
+            "QUORATE_PROMETHEUS_TOKEN_FILE",
+            "/etc/quorate/prometheus-token/token",
+        ),
+        ("QUORATE_PROMETHEUS_TENANT", "db"),
+        ("QUORATE_RULE_LABELS", "release=kps,tier=db"),
+    ] {
+        let variable = json!({ "name": name, "value": value });
+        ensure!(
+            env.is_some_and(|env| env.contains(&variable)),
+            "{name}: {env:?}"
+        );
+    }
+
+    let rules = &objects["PrometheusRule quorate"];
+    ensure!(rules["metadata"]["labels"] == json!({ "release": "kps", "tier": "db" }));
+    let url = "https://wiki.example/runbooks/QuorateOperatorGone.md";
+    ensure!(rules["spec"]["groups"][0]["rules"][0]["annotations"]["runbook_url"] == url);
+    let dashboard = objects["ConfigMap quorate-operator"]["data"]["operator.json"].as_str();
+    ensure!(dashboard.is_some_and(|json| json.contains(&format!("[QuorateOperatorGone]({url})"))));
+    let monitored = &objects["PodMonitor quorate"]["spec"]["namespaceSelector"];
+    ensure!(
+        *monitored == json!({ "matchNames": [SYSTEM, "team"] }),
+        "{monitored}"
+    );
+
+    for (name, object) in &objects {
+        let is_cluster_scoped = object["metadata"]["namespace"].is_null();
+        ensure!(!is_cluster_scoped || name.ends_with("-in-team"), "{name}");
+    }
+    let defaults = rendered(cluster, chart, "")?;
+    let pods = &defaults["Deployment quorate-operator"]["spec"]["template"]["spec"];
+    ensure!(
+        !pods.to_string().contains("runAsUser"),
+        "OpenShift refuses a fixed UID"
+    );
     Ok(())
 }
 
@@ -90,10 +178,11 @@ fn objects(text: &str) -> Result<Objects> {
     Ok(objects)
 }
 
-/// An empty list or map says as much as none.
+/// An empty string, list or map says as much as none.
 fn meant(value: Value) -> Value {
     let is_empty = |value: &Value| {
-        value.as_array().is_some_and(Vec::is_empty)
+        value.as_str().is_some_and(str::is_empty)
+            || value.as_array().is_some_and(Vec::is_empty)
             || value.as_object().is_some_and(|it| it.is_empty())
     };
     match value {

@@ -76,10 +76,13 @@ pub fn the_operator_is_installed(cluster: &Cluster) -> Result<()> {
     it_has_what_it_needs(cluster)
 }
 
-/// The values that name them; a cluster that is not ours has none.
+/// The values that name Prometheus and Argo Rollouts; a foreign cluster has neither. Prometheus runs only during some
+/// scenarios, so its absence must not hold upgrades. `clusters_operator` tests the default policy.
 fn neighbours() -> String {
     match foreign() {
-        None => format!("prometheus=http://{PROMETHEUS},argoInstanceId={ARGO_INSTANCE}"),
+        None => format!(
+            "prometheus=http://{PROMETHEUS},prometheusFailurePolicy=Ignore,argoInstanceId={ARGO_INSTANCE}"
+        ),
         Some(_) => "prometheus=".to_owned(),
     }
 }

@@ -9,6 +9,8 @@ mod cache;
 mod certificates;
 mod charts;
 mod cluster;
+mod clusters_claims;
+mod clusters_operator;
 mod clusters_pods;
 mod commit_log;
 mod demo;

@@ -1,14 +1,15 @@
-//! What 200 RaftClusters cost the operator, on simulated pods: a measurement, which asserts no speed.
-//!
-//! `cargo test --profile fast --locked --workspace --test kubernetes -- --ignored --nocapture many` (as root; about four minutes).
+//! Benchmark: the operator's CPU time and memory with many idle, paused or stuck RaftClusters of three members. The API server
+//! and the controllers are real, and the pods are simulated. It asserts no speed. docs/operator.md has the command and results.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, PostParams};
+use kube::api::{
+    ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
+};
 use kube::{Api, Client};
 use quorate_world::condition;
 use serde_json::json;
@@ -23,63 +24,104 @@ use crate::simulated::{CLASS, Kubelet, SCHEDULER};
 #[path = "../../src/bench/usage.rs"]
 mod usage;
 
-const CLUSTERS: usize = 200;
-/// How long the operator is watched while nothing happens.
-const IDLE: Duration = Duration::from_secs(60);
-/// What is under way comes to its end.
-const SETTLES: Duration = Duration::from_secs(15);
+/// The numbers of resources, ascending and separated by commas.
+const COUNTS: (&str, &str) = ("QUORATE_MANY_COUNTS", "100,1000");
+/// The length of each measurement. The default includes one resync of every resource.
+const SECONDS: (&str, &str) = ("QUORATE_MANY_SECONDS", "310");
+/// The operator binary, instead of the one that was built with this test.
+const OPERATOR: &str = "QUORATE_MANY_OPERATOR";
+
+/// Time for the backoff to reach its maximum.
+const WARM_UP: Duration = Duration::from_secs(30);
 /// Against hangs.
-const DEADLINE: Duration = Duration::from_secs(900);
+const DEADLINE: Duration = Duration::from_secs(1800);
 const LISTEN: &str = "127.77.0.1:8080";
 
+/// What the resources are doing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    /// Ready, without clients.
+    Idle,
+    /// The same with `spec.paused`.
+    Paused,
+    /// Their claims get no volumes, so no pod starts.
+    Stuck,
+}
+
 #[test]
-#[ignore = "a measurement: by name"]
-fn many_clusters_cost_so_much() -> Result<()> {
+#[ignore = "a benchmark: make soak PART=many"]
+fn many_clusters_cost_so_much_when_idle_or_paused() -> Result<()> {
+    benchmark(&[State::Idle, State::Paused])
+}
+
+#[test]
+#[ignore = "a benchmark: make soak PART=stuck"]
+fn many_clusters_cost_so_much_when_stuck() -> Result<()> {
+    benchmark(&[State::Stuck])
+}
+
+fn benchmark(states: &[State]) -> Result<()> {
     let _turn = turn();
     if skipped("nodes and pods are simulated") {
         return Ok(());
     }
     let cluster = Running::up()?;
     definitions_are_installed(&cluster)?;
-    tokio::runtime::Runtime::new()?.block_on(measure(&cluster))
+    tokio::runtime::Runtime::new()?.block_on(measure_all(&cluster, states))
 }
 
-async fn measure(cluster: &Cluster) -> Result<()> {
+fn setting((variable, default): (&str, &str)) -> Result<Vec<usize>> {
+    let text = std::env::var(variable).unwrap_or_else(|_| default.to_owned());
+    let numbers: Result<_, _> = text.split(',').map(str::parse).collect();
+    numbers.with_context(|| format!("{variable}={text}"))
+}
+
+async fn measure_all(cluster: &Cluster, states: &[State]) -> Result<()> {
+    let window = Duration::from_secs(setting(SECONDS)?[0].try_into()?);
     let client = Client::try_from(config(&cluster.kubeconfig).await?)?;
-    let _kubelet = Kubelet::start(&client).await?;
+    // Only the simulated kubelet provisions volumes of the class.
+    let (_kubelet, scheduler) = match states {
+        [State::Stuck] => (None, "default-scheduler"),
+        _ => (Some(Kubelet::start(&client).await?), SCHEDULER),
+    };
     let operator = Operator::start(&cluster.kubeconfig)?;
     let kind = GroupVersionKind::gvk("quorate.dev", "v1alpha1", "RaftCluster");
     let resources = Api::namespaced_with(client, "default", &ApiResource::from_gvk(&kind));
 
-    for count in [1, CLUSTERS] {
-        let begun = Instant::now();
-        make(&resources, count).await?;
-        let made = begun.elapsed().as_secs_f64();
-        wait_ready(&resources, count).await?;
-        println!(
-            "{count} clusters of 3: created in {made:.1} s, all Ready after {:.1} s",
-            begun.elapsed().as_secs_f64()
-        );
-        sleep(SETTLES).await;
-        let rss = operator.rss()?;
-        let (before, used) = (requests()?, operator.cpu()?);
-        sleep(IDLE).await;
-        let (after, used) = (requests()?, operator.cpu()? - used);
-        println!(
-            "{count} clusters, idle for {} s: {:.4} s of CPU a second, RSS {:.1} MiB before and {:.1} MiB after",
-            IDLE.as_secs(),
-            used.as_secs_f64() / IDLE.as_secs_f64(),
-            mebibytes(rss),
-            mebibytes(operator.rss()?)
-        );
-        for (request, total) in after {
-            let made = total - before.get(&request).copied().unwrap_or(0.0);
-            if made > 0.0 {
-                println!("  {request}: {:.3} a second", made / IDLE.as_secs_f64());
-            }
+    for count in setting(COUNTS)? {
+        make(&resources, count, scheduler).await?;
+        for &state in states {
+            enter(&resources, count, state).await?;
+            sleep(WARM_UP).await;
+            println!(
+                "{count} resources, {state:?}: {}",
+                measure(&operator, window).await?
+            );
         }
     }
     Ok(())
+}
+
+async fn measure(operator: &Operator, window: Duration) -> Result<String> {
+    let (before, cpu, begun) = (counters()?, operator.cpu()?, Instant::now());
+    let mut rss = 0;
+    while begun.elapsed() < window {
+        sleep(Duration::from_secs(1)).await;
+        rss = rss.max(operator.rss()?);
+    }
+    let (cpu, seconds) = (operator.cpu()? - cpu, begun.elapsed().as_secs_f64());
+    let millicores = 1000.0 * cpu.as_secs_f64() / seconds;
+    let mut text = format!(
+        "{millicores:.1} millicores, {:.1} MiB peak RSS, over {seconds:.0} s",
+        mebibytes(rss)
+    );
+    for (name, total) in counters()? {
+        let increase = total - before.get(&name).copied().unwrap_or(0.0);
+        if increase > 0.0 {
+            text += &format!("\n  {name}: {:.2} per second", increase / seconds);
+        }
+    }
+    Ok(text)
 }
 
 fn mebibytes(bytes: u64) -> f64 {
@@ -99,8 +141,10 @@ impl Drop for Operator {
 
 impl Operator {
     fn start(kubeconfig: &Path) -> Result<Self> {
-        let program = Path::new(env!("CARGO_BIN_EXE_quorate-xtask"));
-        let program = program.with_file_name("quorate-operator");
+        let built =
+            Path::new(env!("CARGO_BIN_EXE_quorate-xtask")).with_file_name("quorate-operator");
+        let program = std::env::var_os(OPERATOR).map_or(built, PathBuf::from);
+        println!("measuring {}", program.display());
         let child = Command::new(&program)
             .args(["--identity", "many", "--lease-namespace", "default"])
             .args(["--listen", LISTEN, "--log", "warn"])
@@ -125,29 +169,28 @@ impl Operator {
     }
 }
 
-/// Requests to the API server since the operator began, by verb and resource.
-fn requests() -> Result<BTreeMap<String, f64>> {
+/// The operator's counts of reconciles and API requests, by series.
+fn counters() -> Result<BTreeMap<String, f64>> {
     let metrics = curl(&[&format!("http://{LISTEN}/metrics")])?;
-    let mut sums = BTreeMap::new();
-    for line in metrics.lines() {
-        let Some(line) = line.strip_prefix("quorate_operator_api_requests_total{") else {
-            continue;
-        };
-        let (labels, value) = line.rsplit_once("} ").context("a sample")?;
-        let label = |name: &str| {
-            let value = labels.split_once(&format!("{name}=\"")).map(|it| it.1);
-            value.and_then(|value| value.split('"').next())
-        };
-        let request = label("verb").zip(label("resource")).context("labels")?;
-        *sums
-            .entry(format!("{} {}", request.0, request.1))
-            .or_default() += value.parse::<f64>()?;
-    }
-    Ok(sums)
+    let names = [
+        "api_requests_total",
+        "reconcile_duration_seconds_count",
+        "reconciles_skipped_total",
+    ];
+    let lines = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("quorate_operator_"));
+    lines
+        .filter(|line| names.iter().any(|name| line.starts_with(name)))
+        .map(|line| {
+            let (series, value) = line.rsplit_once(' ').context("a sample")?;
+            Ok((series.to_owned(), value.parse()?))
+        })
+        .collect()
 }
 
 /// Creates those that are missing to so many.
-async fn make(resources: &Api<DynamicObject>, count: usize) -> Result<()> {
+async fn make(resources: &Api<DynamicObject>, count: usize, scheduler: &str) -> Result<()> {
     let there = resources.list(&ListParams::default()).await?.items.len();
     for number in there..count {
         let resource = serde_json::from_value(json!({
@@ -155,7 +198,7 @@ async fn make(resources: &Api<DynamicObject>, count: usize) -> Result<()> {
             "metadata": { "name": format!("demo-{number}") },
             "spec": {
                 "members": 3, "storage": { "storageClassName": CLASS },
-                "podOverrides": { "spec": { "schedulerName": SCHEDULER } },
+                "podOverrides": { "spec": { "schedulerName": scheduler } },
             },
         }))?;
         resources.create(&PostParams::default(), &resource).await?;
@@ -163,25 +206,40 @@ async fn make(resources: &Api<DynamicObject>, count: usize) -> Result<()> {
     Ok(())
 }
 
-async fn wait_ready(resources: &Api<DynamicObject>, count: usize) -> Result<()> {
+/// Brings all resources into the state, and waits until they report it.
+async fn enter(resources: &Api<DynamicObject>, count: usize, state: State) -> Result<()> {
+    let patch = Patch::Merge(json!({ "spec": { "paused": state == State::Paused } }));
+    for resource in resources.list(&ListParams::default()).await? {
+        if (resource.data["spec"]["paused"] == true) != (state == State::Paused) {
+            let name = resource.metadata.name.context("a name")?;
+            resources
+                .patch(&name, &PatchParams::default(), &patch)
+                .await?;
+        }
+    }
+    let (kind, reason) = match state {
+        State::Idle => ("Ready", "AsSpecified"),
+        State::Paused => ("Progressing", "Paused"),
+        State::Stuck => ("Degraded", "ClaimUnbound"),
+    };
     let begun = Instant::now();
     let wait = async {
         loop {
             let list = resources.list(&ListParams::default()).await?;
-            let list = serde_json::to_value(list.items)?;
-            let ready = list.as_array().into_iter().flatten();
-            let ready = ready
-                .filter_map(|resource| condition(resource, "Ready"))
-                .filter(|ready| ready.0 == "True")
-                .count();
-            if ready == count {
+            let mut reasons = BTreeMap::<String, usize>::new();
+            for resource in list {
+                let resource = serde_json::to_value(resource)?;
+                let found = condition(&resource, kind).map(|found| found.1.to_string());
+                *reasons.entry(found.unwrap_or_default()).or_default() += 1;
+            }
+            eprintln!("{:.0} s: {kind} {reasons:?}", begun.elapsed().as_secs_f64());
+            if reasons.get(reason) == Some(&count) {
                 return anyhow::Ok(());
             }
-            eprintln!("{:.0} s: {ready} Ready", begun.elapsed().as_secs_f64());
-            sleep(Duration::from_millis(if count == 1 { 100 } else { 1000 })).await;
+            sleep(Duration::from_secs(5)).await;
         }
     };
     tokio::time::timeout(DEADLINE, wait)
         .await
-        .context("not all became Ready")?
+        .with_context(|| format!("not all resources became {state:?}"))?
 }

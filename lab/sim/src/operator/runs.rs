@@ -112,7 +112,11 @@ impl Simulation for Operator {
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
         // No resource here has certificates or a Prometheus: the tables of decisions have them.
-        let elsewhere = [Refusal::BadCertificates, Refusal::BudgetBurns];
+        let elsewhere = [
+            Refusal::BadCertificates,
+            Refusal::BudgetBurns,
+            Refusal::BudgetUnknown,
+        ];
         let refusals = KIND.refusals().iter();
         let refusals = refusals.filter(|refusal| !elsewhere.contains(refusal));
         let refusals = refusals.map(|refusal| refusal.name());

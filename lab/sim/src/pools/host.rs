@@ -105,7 +105,10 @@ impl<'w> SimHost<'w> {
             observed: Observed {
                 shown,
                 argo: world.argo(),
-                budget: Some(Budget { left: Some(0.5), burns: Some(burns) }),
+                budget: Some(Budget {
+                    left: Some(0.5),
+                    burns: Some(burns),
+                }),
                 stateful_sets: world.api.sets.clone(),
                 pods: world.api.pods.clone(),
                 claims: world.api.claims.clone(),

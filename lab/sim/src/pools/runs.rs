@@ -41,9 +41,10 @@ const OTHERS: [&str; 22] = [
 /// Those that need a lost or damaged disk, another hand, an earlier resource or much luck: `operator` reaches them. And
 /// certificates, which no resource has here, a budget that burns while nothing else is waited for, and what is asked of a Cache in
 /// mode `Cluster`, which is none here: the tables of decisions have them.
-const ELSEWHERE: [&str; 8] = [
+const ELSEWHERE: [&str; 9] = [
     Refusal::BadCertificates.name(),
     Refusal::BudgetBurns.name(),
+    Refusal::BudgetUnknown.name(),
     Refusal::ForeignClaim.name(),
     Refusal::GroupKnown.name(),
     Refusal::ChangeInFlight.name(),

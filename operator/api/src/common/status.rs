@@ -83,9 +83,13 @@ pub struct Status {
     /// How many of them are Ready.
     #[serde(default)]
     pub ready_replicas: i32,
-    /// The pods' labels, for the scale subresource.
+    /// A label selector for all its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
+    /// The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
+    /// none; its own UID is the cluster ID then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopted_cluster_id: Option<String>,
     /// What every member ran when the cluster was last as specified: what an aborted upgrade goes back to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable: Option<Release>,
@@ -108,7 +112,7 @@ pub struct Status {
     /// Absent where the operator knows no Prometheus that follows its rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<String>,
-    /// The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns`.
+    /// The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chaos_refused_by: Option<String>,
     /// Whether any member has a listener without the certificates that should protect it.

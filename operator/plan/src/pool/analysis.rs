@@ -195,8 +195,7 @@ impl Analysis for Counters<'_, '_> {
     }
 
     fn judge_is(&self, _: &Progress) -> Option<String> {
-        let words =
-            "the operator itself: AnalysisRuns could ask nobody, since it was told no Prometheus";
+        let words = "the operator itself: it has no Prometheus that AnalysisRuns can query without credentials";
         self.in_place_of_argo.then(|| words.to_owned())
     }
 

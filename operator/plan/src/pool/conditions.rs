@@ -16,6 +16,7 @@ use super::spread;
 use super::step::{Reason, Step, Told};
 use super::stuck;
 use super::view::{View, is_synced};
+use super::volumes;
 use crate::{Applied, Event, Invalid, Objects, Refusal};
 
 /// What is said of the resource whose pools these are, in the status as far as it is common to all kinds. Returns what is
@@ -190,6 +191,7 @@ fn trouble(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
         Some(words) => Some((Reason::MEMBER_UNAVAILABLE, words)),
         // What clients do to themselves comes last.
         None => other_version(view)
+            .or_else(|| volumes::expansion_failure(view))
             .or_else(|| spread::violation(view))
             .or_else(|| own_problem(view, false)),
     }

@@ -17,7 +17,7 @@ use super::runs::choose;
 use super::steer;
 use super::step::{Reason, Step};
 use super::view::View;
-use crate::Argo;
+use crate::{Argo, Refusal};
 
 /// So long a member may be away that was there with the new revision already: a node restarts in less.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -159,7 +159,8 @@ impl<'p, 'a> Pace<'p, 'a> {
     fn update(&self, old: &Progress, step: &RolloutStep) -> Step {
         let has_reached = self.has_reached(step);
         // What burns the budget may be this very revision: then nobody else gets it, and it would never be analysed.
-        let may_burn = spares_clients(self.view).is_err() && self.has_begun();
+        let burns = matches!(spares_clients(self.view), Err((Refusal::BudgetBurns, _)));
+        let may_burn = burns && self.has_begun();
         match step.analyse_seconds {
             Some(_) if has_reached || may_burn => self.look_at(old, self.is_led_by_new()),
             None if has_reached => self.end(old, step),
@@ -180,7 +181,10 @@ impl<'p, 'a> Pace<'p, 'a> {
 
     /// Clients suffer, and what ran before the stable revision is asked for again.
     fn is_cure(&self) -> bool {
-        let burns = self.view.budget.is_some_and(|budget| budget.burns);
+        let burns = self
+            .view
+            .budget
+            .is_some_and(|budget| budget.burns == Some(true));
         burns && self.crews.iter().all(|crew| crew.view().returns())
     }
 

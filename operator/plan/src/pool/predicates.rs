@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use quorate_wire::RestartBlocker;
 
+use super::adoption;
 use super::census::Member;
 use super::crew::{Crew, Loss};
 use super::spec::IGNORE_BLOCKERS;
@@ -53,16 +54,10 @@ pub fn may_populate(view: &View<'_>, replicas: i32) -> Result<(), Refusing> {
     }
     // Those too that the next pods would come upon: else each is heard of only when the one before it is gone.
     let claims: Vec<_> = foreign(replicas.max(view.wanted())).collect();
-    let words = format!(
-        "data of an earlier resource is in the way, in {}: delete {}, or give this resource another name",
-        claims.join(", "),
-        if claims.len() == 1 {
-            "that claim"
-        } else {
-            "these claims"
-        },
-    );
-    refuse(Refusal::ForeignClaim, words)
+    refuse(
+        Refusal::ForeignClaim,
+        adoption::refusal_message(view, &claims),
+    )
 }
 
 /// A member may be restarted: it would come back, it does nothing that a restart would interrupt (nor the handing over
@@ -170,8 +165,16 @@ fn is_unblocked<'a>(
 /// Clients suffer enough: what was asked for by hand waits, and so do scheduled experiments. A repair does not, nor the way back to
 /// what ran before: else the refusal would keep the cure away.
 pub fn spares_clients(view: &View<'_>) -> Result<(), Refusing> {
-    if view.pool.heedless || view.budget.is_none_or(|budget| !budget.burns) {
+    let burns = view.budget.map_or(Some(false), |budget| budget.burns);
+    if view.pool.heedless || burns == Some(false) {
         return Ok(());
+    }
+    if burns.is_none() {
+        let words = format!(
+            "the error budget is unknown, because Prometheus gave no complete answer; the operator's log has the cause. \
+             Restore Prometheus, or continue without it by setting the annotation {IGNORE_BLOCKERS}: \"true\""
+        );
+        return refuse(Refusal::BudgetUnknown, words);
     }
     let words = format!(
         "so many requests fail or are slow that somebody is paged: no member is taken away until that ends, or the annotation \

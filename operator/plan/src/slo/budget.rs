@@ -1,58 +1,76 @@
-//! How it stands with the budget of a resource, by what Prometheus knows of our own rules.
+//! A resource's error budget, read from the series that the operator's own rules record.
 
 use super::objective::{BUDGETS_BURNING, BUDGETS_LEFT};
 use super::rules::Labels;
 use crate::Budget;
 
-/// What Prometheus is asked, for all resources at once.
+/// The queries, each for all resources at once.
 pub const BUDGETS: [&str; 2] = [BUDGETS_LEFT, BUDGETS_BURNING];
 
-/// How it stands with this one, by the answers to [`BUDGETS`]: series with their numbers. None if nobody knows.
+/// One resource's budget from the results of [`BUDGETS`]. A firing page always counts. The absence of one counts only
+/// if the results are complete. `None` if complete results do not mention the resource.
 pub fn budget(
     kind: &str,
     namespace: &str,
     name: &str,
-    answers: &[Vec<(Labels, f64)>],
+    results: &[Vec<(Labels, f64)>],
+    is_complete: bool,
 ) -> Option<Budget> {
-    let [left, burning] = answers else {
-        return None;
+    // The name first: it is the most selective label.
+    let wanted = [("name", name), ("namespace", namespace), ("kind", kind)];
+    let value = |query: usize| {
+        let found = results.get(query)?.iter().find(|(labels, _)| {
+            let mut wanted = wanted.iter();
+            wanted.all(|(label, value)| labels.get(*label).is_some_and(|found| found == value))
+        });
+        found.map(|(_, value)| *value)
     };
-    let wanted = [("kind", kind), ("namespace", namespace), ("name", name)];
-    let is_it = |(labels, _): &&(Labels, f64)| {
-        let mut wanted = wanted.iter();
-        wanted.all(|(label, value)| labels.get(*label).is_some_and(|found| found == value))
-    };
-    Some(Budget {
-        left: left.iter().find(is_it)?.1,
-        burns: burning.iter().any(|series| is_it(&series)),
-    })
+    let (left, is_firing) = (value(0), value(1).is_some());
+    let burns = (is_firing || is_complete).then_some(is_firing);
+    (left.is_some() || burns != Some(false)).then_some(Budget { left, burns })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn each_resource_has_what_is_said_of_it() {
+    fn read(kind: &str, name: &str, is_complete: bool) -> Option<(Option<f64>, Option<bool>)> {
         let series = |name: &str, number: f64| {
             let labels = [("kind", "Cache"), ("namespace", "a"), ("name", name)];
             let labels = labels.map(|(label, value)| (label.to_owned(), value.to_owned()));
             (Labels::from(labels), number)
         };
-        let answers = [
+        let results = [
             vec![series("calm", 0.75), series("burning", -2.5)],
-            vec![series("burning", 1.0)],
+            vec![series("burning", 1.0), series("only-paging", 1.0)],
         ];
-        let of = |kind, name| {
-            let budget = budget(kind, "a", name, &answers)?;
-            Some((budget.left, budget.burns))
-        };
-        assert_eq!(of("Cache", "calm"), Some((0.75, false)));
-        assert_eq!(of("Cache", "burning"), Some((-2.5, true)));
+        let budget = budget(kind, "a", name, &results, is_complete)?;
+        Some((budget.left, budget.burns))
+    }
+
+    #[test]
+    fn each_resource_gets_its_own_series() {
+        assert_eq!(read("Cache", "calm", true), Some((Some(0.75), Some(false))));
         assert_eq!(
-            (of("Cache", "other"), of("RaftCluster", "calm")),
-            (None, None)
+            read("Cache", "burning", true),
+            Some((Some(-2.5), Some(true)))
         );
-        assert_eq!(budget("Cache", "a", "calm", &[]), None);
+        assert_eq!(read("Cache", "other", true), None);
+        assert_eq!(read("RaftCluster", "calm", true), None);
+    }
+
+    #[test]
+    fn a_firing_page_counts_without_a_budget_series() {
+        assert_eq!(read("Cache", "only-paging", true), Some((None, Some(true))));
+    }
+
+    #[test]
+    fn incomplete_results_prove_a_page_but_not_its_absence() {
+        assert_eq!(
+            read("Cache", "burning", false),
+            Some((Some(-2.5), Some(true)))
+        );
+        assert_eq!(read("Cache", "calm", false), Some((Some(0.75), None)));
+        assert_eq!(read("Cache", "other", false), Some((None, None)));
     }
 }

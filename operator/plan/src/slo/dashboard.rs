@@ -84,7 +84,9 @@ impl Panel {
         let targets = targets.map(|((query, legend), id)| {
             json!({ "refId": id, "datasource": source(), "expr": query, "legendFormat": legend })
         });
-        let links = self.alerts.iter().map(|alert| link(alert));
+        // The chart turns these paths into links when it has a `runbookUrl`.
+        let runbooks = self.alerts.iter();
+        let runbooks = runbooks.map(|alert| format!("Runbook: `{}`", runbook(alert)));
         let in_row = 24 / WIDTH;
         json!({
             "id": at + 1,
@@ -93,16 +95,8 @@ impl Panel {
             "datasource": source(),
             "gridPos": { "x": at % in_row * WIDTH, "y": at / in_row * HEIGHT, "w": WIDTH, "h": HEIGHT },
             "fieldConfig": { "defaults": { "unit": self.unit }, "overrides": [] },
-            "links": links.collect::<Vec<_>>(),
+            "description": runbooks.collect::<Vec<_>>().join("\n\n"),
             "targets": targets.collect::<Vec<_>>(),
         })
     }
-}
-
-/// To what is to be done about an alert. Grafana's type wants all of it.
-fn link(alert: &str) -> Value {
-    json!({
-        "type": "link", "icon": "doc", "title": alert, "tooltip": "", "url": runbook(alert), "tags": [],
-        "targetBlank": true, "asDropdown": false, "includeVars": false, "keepTime": false,
-    })
 }

@@ -26,10 +26,10 @@ pub use alarm::{Alarm, When};
 pub use budget::{BUDGETS, budget};
 pub use class::{Class, Histogram};
 pub use dashboard::{Dashboard, Panel};
-pub use object::RulesAs;
+pub use object::{RuleOptions, RulesAs};
 pub use objective::{BUDGETS_BURNING, BUDGETS_LEFT};
 pub use overview::overviews;
-pub use rules::{Alert, Labels, Record, Rule, RuleGroup, Rules, Severity};
+pub use rules::{Alert, Labels, RUNBOOKS, Record, Rule, RuleGroup, Rules, Severity};
 pub use series::{REVISION, Series};
 pub use trial::Trials;
 
@@ -51,6 +51,7 @@ pub struct Slo {
     alarms: Vec<Alarm>,
     /// Of the object that holds the rules.
     metadata: ObjectMeta,
+    options: RuleOptions,
 }
 
 impl Slo {
@@ -68,6 +69,7 @@ impl Slo {
             classes,
             spec: first.slo.clone(),
             metadata: first.meta("-rules"),
+            options: RuleOptions::default(),
             whose,
             alarms,
         }
@@ -82,7 +84,14 @@ impl Slo {
             objectives: Vec::new(),
             alarms,
             metadata: ObjectMeta::default(),
+            options: RuleOptions::default(),
         }
+    }
+
+    /// The same, with the installation's labels and runbook links.
+    #[must_use]
+    pub fn with_options(self, options: RuleOptions) -> Self {
+        Self { options, ..self }
     }
 
     /// What Prometheus records and tells.
@@ -107,18 +116,25 @@ impl Slo {
         ];
         let groups = [
             self.group("hours", "30s", hours.concat()),
-            // What looks back for days is dear, and hurries nobody.
-            self.group("days", "5m", days.concat()),
+            // Ranges of days are expensive. The interval stays below Prometheus' 5 m lookback, or the series would have gaps.
+            self.group("days", "4m", days.concat()),
         ];
         let groups = groups.into_iter().filter(|group| !group.rules.is_empty());
-        Rules {
+        let mut rules = Rules {
             groups: groups.collect(),
+        };
+        if let Some(base) = &self.options.runbook_url {
+            rules.link_runbooks(base);
         }
+        rules
     }
 
     /// The rules as an object of the API server, which goes with the resource.
     pub fn object(&self, form: RulesAs) -> Object {
-        self.rules().object(self.metadata.clone(), form)
+        let mut metadata = self.metadata.clone();
+        let labels = metadata.labels.get_or_insert_default();
+        labels.extend(self.options.labels.clone());
+        self.rules().object(metadata, form)
     }
 
     /// Tests of the rules in a file of this name, for promtool: each alert is told, is not told when it is just not due, and

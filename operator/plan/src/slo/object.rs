@@ -3,8 +3,9 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::Rules;
-use crate::{Object, PrometheusRule};
+use super::{Labels, Rules};
+use crate::common::check::{is_label_key, is_label_value};
+use crate::{APP, INSTANCE, Object, PrometheusRule};
 
 /// The file's name in the ConfigMap.
 const FILE: &str = "rules.yaml";
@@ -16,6 +17,39 @@ pub enum RulesAs {
     PrometheusRule,
     /// As a file, for who mounts it.
     ConfigMap,
+}
+
+/// What an installation adds to the rules of every resource.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RuleOptions {
+    /// Labels of the object that holds the rules, for a Prometheus' `ruleSelector`.
+    pub labels: Labels,
+    /// The URL of a copy of `docs/runbooks`. Without it, alerts have no `runbook_url`.
+    pub runbook_url: Option<String>,
+}
+
+impl RuleOptions {
+    /// Parses labels written as `KEY=VALUE,KEY=VALUE`.
+    ///
+    /// # Errors
+    /// If one is not a Kubernetes label, or is a label by which the operator finds its objects.
+    pub fn parse_labels(text: &str) -> Result<Labels, String> {
+        let pairs = text.split(',').filter(|pair| !pair.is_empty());
+        let labels = pairs.map(|pair| match pair.split_once('=') {
+            Some((key @ (APP | INSTANCE | "app.kubernetes.io/managed-by"), _)) => Err(format!(
+                "the operator sets the label {key} itself; choose another"
+            )),
+            Some((key, value))
+                if is_label_key(key) && (value.is_empty() || is_label_value(value)) =>
+            {
+                Ok((key.to_owned(), value.to_owned()))
+            }
+            _ => Err(format!(
+                "`{pair}` is not a Kubernetes label; write KEY=VALUE"
+            )),
+        });
+        labels.collect()
+    }
 }
 
 impl Rules {
@@ -46,6 +80,24 @@ mod tests {
 
     use super::*;
     use crate::slo::{Record, Rule, RuleGroup};
+
+    #[test]
+    fn invalid_and_reserved_rule_labels_are_refused() {
+        let parsed = RuleOptions::parse_labels("release=kps,example.com/empty=").unwrap();
+        assert_eq!(
+            json!(parsed),
+            json!({ "release": "kps", "example.com/empty": "" })
+        );
+        assert_eq!(RuleOptions::parse_labels(""), Ok(Labels::new()));
+        for text in [
+            "release",
+            "a b=c",
+            "a=b c",
+            "app.kubernetes.io/managed-by=Helm",
+        ] {
+            assert!(RuleOptions::parse_labels(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn a_file_says_what_the_object_says() {

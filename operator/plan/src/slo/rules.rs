@@ -82,14 +82,30 @@ impl Severity {
     }
 }
 
-/// Where it is said what to do about an alert.
+/// The runbooks' folder in the repository and in the release tarball.
+pub const RUNBOOKS: &str = "docs/runbooks";
+
+/// The path of an alert's runbook.
 pub(super) fn runbook(alert: &str) -> String {
-    format!("https://quorate.dev/runbooks/{alert}")
+    format!("{RUNBOOKS}/{alert}.md")
 }
 
-/// What people read of an alert.
+/// An alert's annotations. [`Rules::link_runbooks`] adds `runbook_url`.
 pub(super) fn annotations(alert: &str, summary: String) -> Labels {
-    [("summary", summary), ("runbook_url", runbook(alert))]
+    [("summary", summary), ("runbook", runbook(alert))]
         .map(|(name, text)| (name.to_owned(), text))
         .into()
+}
+
+impl Rules {
+    /// Annotates every alert with the URL of its runbook under `base`.
+    pub(super) fn link_runbooks(&mut self, base: &str) {
+        let base = base.trim_end_matches('/');
+        for rule in self.groups.iter_mut().flat_map(|group| &mut group.rules) {
+            if let Rule::Alert(alert) = rule {
+                let url = format!("{base}/{}.md", alert.alert);
+                alert.annotations.insert("runbook_url".into(), url);
+            }
+        }
+    }
 }

@@ -54,10 +54,52 @@ pub fn settings() -> Vec<Setting> {
             json!({ "type": "string", "pattern": "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$" }),
         ),
         setting(
+            "clusterDomain",
+            "The cluster's DNS domain. Members find each other by names under it, so set it before you create resources.",
+            &[Variable("QUORATE_CLUSTER_DOMAIN")],
+            json!({ "type": "string", "pattern": "^[-a-z0-9]+(\\.[-a-z0-9]+)*$" }),
+        ),
+        setting(
             "prometheus",
-            "Where a Prometheus follows the operator's rules: while it pages somebody, no member is taken away; none when empty.",
+            "The URL of a Prometheus that evaluates the operator's rules. Upgrades and scaling in wait while a burn-rate page fires.",
             &[Variable("QUORATE_PROMETHEUS")],
-            json!({ "type": "string", "pattern": "^(http://.+)?$" }),
+            json!({ "type": "string", "pattern": "^(https?://.+)?$" }),
+        ),
+        setting(
+            "prometheusCaSecret",
+            "A Secret in the release's namespace whose key `ca.crt` verifies Prometheus. Required for https: the image has no CAs.",
+            &[],
+            json!({ "type": "string", "default": "" }),
+        ),
+        setting(
+            "prometheusTokenSecret",
+            "A Secret in the release's namespace whose key `token` is a bearer token for Prometheus.",
+            &[],
+            json!({ "type": "string", "default": "" }),
+        ),
+        setting(
+            "prometheusTenant",
+            "The value of the header X-Scope-OrgID, for Mimir or Cortex.",
+            &[Variable("QUORATE_PROMETHEUS_TENANT")],
+            json!({ "type": "string" }),
+        ),
+        setting(
+            "prometheusFailurePolicy",
+            "While Prometheus gives no complete answer, `Fail` holds upgrades and scaling in, and `Ignore` lets them continue.",
+            &[Variable("QUORATE_PROMETHEUS_FAILURE_POLICY")],
+            json!({ "type": "string", "enum": ["Fail", "Ignore"] }),
+        ),
+        setting(
+            "ruleLabels",
+            "Labels for every PrometheusRule, in addition to podMonitor.labels.",
+            &[],
+            json!({ "type": "object", "additionalProperties": { "type": "string" }, "default": {} }),
+        ),
+        setting(
+            "runbookUrl",
+            "The URL of a copy of docs/runbooks. Alerts and dashboards then link to URL/ALERT.md.",
+            &[Variable("QUORATE_RUNBOOK_URL")],
+            json!({ "type": "string", "pattern": "^(https?://[-A-Za-z0-9._~:/%+=,@]+)?$" }),
         ),
         setting(
             "argoInstanceId",
@@ -66,8 +108,14 @@ pub fn settings() -> Vec<Setting> {
             json!({ "type": "string", "pattern": "^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$" }),
         ),
         setting(
+            "leaseDurationSeconds",
+            "How long a standby waits after the leader's last renewal. The leader stops after two thirds of it without a renewal.",
+            &[Variable("QUORATE_LEASE_DURATION_SECONDS")],
+            json!({ "type": "integer", "minimum": 2, "maximum": 60 }),
+        ),
+        setting(
             "leaseSeconds",
-            "How soon another takes over from one that is no longer seen.",
+            "Deprecated: use leaseDurationSeconds. Any value but 8 sets the lease duration.",
             &[Variable("QUORATE_LEASE_SECONDS")],
             json!({ "type": "integer", "minimum": 2, "maximum": 60 }),
         ),
@@ -105,8 +153,44 @@ pub fn settings() -> Vec<Setting> {
             json!({ "type": "object", "default": {} }),
         ),
         setting(
+            "imagePullSecrets",
+            "For the operator's pods, as in a pod's spec. Members take theirs from their resource.",
+            &[Field("/spec/template/spec/imagePullSecrets")],
+            json!({
+                "type": "array", "default": [],
+                "items": { "type": "object", "required": ["name"], "properties": { "name": { "type": "string" } } },
+            }),
+        ),
+        setting(
+            "priorityClassName",
+            "For the operator's pods, as in a pod's spec.",
+            &[Field("/spec/template/spec/priorityClassName")],
+            json!({ "type": "string", "default": "" }),
+        ),
+        setting(
+            "podAnnotations",
+            "For the operator's pods. Helm merges yours with these; null removes one.",
+            &[Field("/spec/template/metadata/annotations")],
+            json!({ "type": "object", "additionalProperties": { "type": "string" } }),
+        ),
+        setting(
+            "podSecurityContext",
+            "For the operator's pods. Without runAsUser they run as the image's user, or as the one that OpenShift assigns.",
+            &[Field("/spec/template/spec/securityContext")],
+            json!({ "type": "object" }),
+        ),
+        setting(
+            "env",
+            "More environment variables for the operator, as in a container's spec. Those that the chart sets are refused.",
+            &[],
+            json!({
+                "type": "array", "default": [],
+                "items": { "type": "object", "required": ["name"], "properties": { "name": { "type": "string" } } },
+            }),
+        ),
+        setting(
             "podMonitor",
-            "For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. Its `Prometheus` may ask for labels.",
+            "For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. The labels also go on every PrometheusRule.",
             &[],
             json!({
                 "type": "object", "additionalProperties": false,
@@ -151,6 +235,26 @@ pub fn taken_out(settings: &mut [Setting], deployment: &mut Value) -> Result<()>
     Ok(())
 }
 
+/// Fills the places whose content a named template of `_helpers.tpl` computes.
+/// Returns the named template `quorate.ownEnv`, which lists the variables that `env` may not set.
+pub fn include_helpers(deployment: &mut Value) -> Result<String> {
+    *Variable("QUORATE_RULE_LABELS").of(deployment)? = json!(helper("ruleLabelList"));
+    *Field("/spec/template/spec/volumes").of(deployment)? = json!(helper("volumes"));
+    *Field("/spec/template/spec/containers/0/volumeMounts").of(deployment)? =
+        json!(helper("volumeMounts"));
+    let env = Field("/spec/template/spec/containers/0/env").of(deployment)?;
+    let env = env.as_array_mut().context("the operator has variables")?;
+    let names: Vec<_> = env
+        .iter()
+        .map(|variable| variable["name"].clone())
+        .collect();
+    env.push(json!(EXTRA_ENV));
+    Ok(format!(
+        "{{{{- define \"quorate.ownEnv\" }}}}{}{{{{ end }}}}\n",
+        json!(names)
+    ))
+}
+
 impl Place {
     fn of<'a>(&self, deployment: &'a mut Value) -> Result<&'a mut Value> {
         match self {
@@ -171,6 +275,10 @@ impl Place {
 
 const TEXT: &str = "TEXT_OF_";
 const VALUE: &str = "VALUE_OF_";
+const HELPER: &str = "HELPER_OF_";
+/// The last item of the container's `env`.
+const EXTRA_ENV: &str = "EXTRA_ENV";
+const HELPER_END: &str = "_INCLUDED";
 const END: &str = "_END";
 
 /// What stands for a setting that is a text, until [`expression`].
@@ -183,11 +291,47 @@ pub fn value(name: &str) -> String {
     format!("{VALUE}{name}{END}")
 }
 
-/// Helm's expressions, in the place of what stands for settings: YAML would put them in quotes.
+/// A placeholder for the output of the named template `quorate.NAME`.
+pub fn helper(name: &str) -> String {
+    format!("{HELPER}{name}{HELPER_END}")
+}
+
+/// Replaces the placeholders by Helm's expressions, which YAML would have quoted.
 pub fn expression(yaml: &str) -> String {
-    yaml.replace(TEXT, "{{ quote .Values.")
+    let lines = yaml
+        .lines()
+        .map(|line| match line.strip_suffix(&format!("- {EXTRA_ENV}")) {
+            Some(indent) => format!(
+                "{indent}{{{{- range include \"quorate.env\" . | fromJsonArray }}}}\n\
+             {indent}- {{{{ toJson . }}}}\n{indent}{{{{- end }}}}\n"
+            ),
+            None => format!("{line}\n"),
+        });
+    lines
+        .collect::<String>()
+        .replace(TEXT, "{{ quote .Values.")
         .replace(VALUE, "{{ toJson .Values.")
+        .replace(HELPER, "{{ $ | include `quorate.")
+        .replace(HELPER_END, "` }}")
         .replace(END, " }}")
+}
+
+/// The named template `quorate.defaults`, which sets absent values. `helm upgrade --reuse-values` omits all that are newer
+/// than the release.
+pub fn defaults(settings: &[Setting]) -> String {
+    // `resources: null` is how a user removes the requests and limits.
+    let mut text = String::from("{{- define \"quorate.defaults\" }}\n");
+    for Setting { name, schema, .. } in settings.iter().filter(|it| it.name != "resources") {
+        let default = &schema["default"];
+        let default = match default.is_object() || default.is_array() {
+            true => format!("(mustFromJson `{default}`)"),
+            false => default.to_string(),
+        };
+        text += &format!(
+            "{{{{- if not (hasKey .Values \"{name}\") }}}}{{{{ $_ := set .Values \"{name}\" {default} }}}}{{{{ end }}}}\n"
+        );
+    }
+    text + "{{- end }}\n"
 }
 
 /// values.yaml: each with its default.

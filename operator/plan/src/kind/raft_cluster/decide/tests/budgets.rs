@@ -7,7 +7,10 @@ use super::steps::ANALYSED;
 use crate::{Budget, IGNORE_BLOCKERS, Refusal};
 
 fn budget(burns: bool) -> Option<Budget> {
-    Some(Budget { left: -0.5, burns })
+    Some(Budget {
+        left: Some(-0.5),
+        burns: Some(burns),
+    })
 }
 
 #[test]
@@ -97,6 +100,34 @@ fn the_revision_before_is_remembered_unless_somebody_went_back_from_it() {
             assert_eq!(status["stableTemplates"], running);
             assert_eq!(status["earlierTemplates"], remembered);
         }
+    }
+}
+
+#[test]
+fn the_gate_stays_closed_without_a_budget_series_and_without_an_answer() {
+    for (burns, refusal) in [
+        (Some(true), Refusal::BudgetBurns),
+        (None, Refusal::BudgetUnknown),
+    ] {
+        let mut upgrade = Situation::formed(3);
+        upgrade.outdate([0, 1, 2]);
+        upgrade.set_partition(3);
+        let mut scale_in = Situation::formed(5);
+        scale_in.resource["spec"]["members"] = json!(3);
+        for mut change in [upgrade, scale_in] {
+            let proceeds = change.step();
+            change.observed.budget = Some(Budget { left: None, burns });
+            assert_ne!(change.step(), proceeds);
+            assert_eq!(change.refusals(), [refusal]);
+            let status = change.decided_status();
+            assert_eq!(status["chaosRefusedBy"], refusal.name());
+            assert!(status["budgetLeft"].is_null());
+            change.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
+            assert_eq!(change.step(), proceeds);
+        }
+        let mut rollback = returning("{}");
+        rollback.observed.budget = Some(Budget { left: None, burns });
+        assert_eq!(rollback.step(), "replicas 3 partition 2");
     }
 }
 

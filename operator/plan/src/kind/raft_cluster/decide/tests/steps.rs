@@ -306,8 +306,8 @@ fn a_repair_waits_for_no_analysis() {
 impl Situation {
     fn budget_burns(&mut self) {
         self.observed.budget = Some(Budget {
-            left: 0.1,
-            burns: true,
+            left: Some(0.1),
+            burns: Some(true),
         });
     }
 }
@@ -317,8 +317,8 @@ fn a_budget_that_burns_keeps_no_revision_from_being_analysed() {
     let mut first = upgraded(&ANALYSED.replace(r#""members": 1"#, r#""members": 2"#));
     assert_eq!(first.step(), "replicas 3 partition 1");
     first.observed.budget = Some(Budget {
-        left: 0.5,
-        burns: true,
+        left: Some(0.5),
+        burns: Some(true),
     });
     first.comes_to("Analysing");
     first.answer([(5000, 0); 3]);

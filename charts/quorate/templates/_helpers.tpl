@@ -1,0 +1,93 @@
+{{- /* The suffix of cluster-scoped names. */}}
+{{- define "quorate.scope" }}
+{{- with .Values.namespace }}-in-{{ . }}{{ end }}
+{{- end }}
+
+{{- /* Fails if another release manages some of the same resources: the two operators would undo each other's changes. */}}
+{{- define "quorate.refuseOverlap" }}
+{{- $api := "rbac.authorization.k8s.io/v1" }}
+{{- $role := print "quorate-operator" (include "quorate.scope" .) }}
+{{- $others := list (lookup $api "ClusterRoleBinding" "" "quorate-operator") }}
+{{- range (lookup $api "ClusterRole" "" "").items }}
+{{- if or (eq .metadata.name $role) (and (not $.Values.namespace) (hasPrefix "quorate-operator-in-" .metadata.name)) }}
+{{- $others = append $others . }}
+{{- end }}
+{{- end }}
+{{- range $others }}
+{{- $name := dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}
+{{- $namespace := dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" . }}
+{{- if and $name (or (ne $name $.Release.Name) (ne $namespace $.Release.Namespace)) }}
+{{- fail (printf "the release %s in namespace %s would manage the same resources; give each release a different value of `namespace`, upgrading that one first" $name $namespace) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The PodMonitor's namespaceSelector. Two releases must not scrape the same pods. */}}
+{{- define "quorate.monitoredNamespaces" }}
+{{- if .Values.namespace }}
+{{- toJson (dict "matchNames" (uniq (list .Release.Namespace .Values.namespace))) }}
+{{- else }}
+{{- toJson (dict "any" true) }}
+{{- end }}
+{{- end }}
+
+{{- /* The labels of every PrometheusRule. */}}
+{{- define "quorate.ruleLabels" }}
+{{- toJson (merge (dict) .Values.ruleLabels (.Values.podMonitor.labels | default dict)) }}
+{{- end }}
+
+{{- /* The same for --rule-labels. A resource's rules keep the labels by which the operator finds them. */}}
+{{- define "quorate.ruleLabelList" }}
+{{- $inherited := omit (.Values.podMonitor.labels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/managed-by" }}
+{{- $pairs := list }}
+{{- range $key, $value := merge (dict) .Values.ruleLabels $inherited }}
+{{- $pairs = append $pairs (print $key "=" $value) }}
+{{- end }}
+{{- quote (join "," $pairs) }}
+{{- end }}
+
+{{- /* The mounted Secrets, each with its volume, its key and the variable that names its file. */}}
+{{- define "quorate.secrets" }}
+{{- $secrets := list }}
+{{- with .Values.prometheusCaSecret }}
+{{- $secrets = append $secrets (dict "secret" . "volume" "prometheus-ca" "key" "ca.crt" "variable" "QUORATE_PROMETHEUS_CA_FILE") }}
+{{- end }}
+{{- with .Values.prometheusTokenSecret }}
+{{- $secrets = append $secrets (dict "secret" . "volume" "prometheus-token" "key" "token" "variable" "QUORATE_PROMETHEUS_TOKEN_FILE") }}
+{{- end }}
+{{- toJson $secrets }}
+{{- end }}
+
+{{- define "quorate.volumes" }}
+{{- $volumes := list }}
+{{- range include "quorate.secrets" . | fromJsonArray }}
+{{- $items := list (dict "key" .key "path" .key) }}
+{{- $volumes = append $volumes (dict "name" .volume "secret" (dict "secretName" .secret "items" $items)) }}
+{{- end }}
+{{- toJson $volumes }}
+{{- end }}
+
+{{- define "quorate.volumeMounts" }}
+{{- $mounts := list }}
+{{- range include "quorate.secrets" . | fromJsonArray }}
+{{- $mounts = append $mounts (dict "name" .volume "mountPath" (print "/etc/quorate/" .volume) "readOnly" true) }}
+{{- end }}
+{{- toJson $mounts }}
+{{- end }}
+
+{{- /* The variables after the fixed ones: the paths of mounted Secrets, then the value `env`. */}}
+{{- define "quorate.env" }}
+{{- $env := list }}
+{{- $own := include "quorate.ownEnv" . | fromJsonArray }}
+{{- range include "quorate.secrets" . | fromJsonArray }}
+{{- $env = append $env (dict "name" .variable "value" (print "/etc/quorate/" .volume "/" .key)) }}
+{{- $own = append $own .variable }}
+{{- end }}
+{{- range .Values.env }}
+{{- if has .name $own }}
+{{- fail (print "env: the chart sets " .name " itself; remove it from env and use the matching value in values.yaml, if there is one") }}
+{{- end }}
+{{- $env = append $env . }}
+{{- end }}
+{{- toJson $env }}
+{{- end }}

@@ -1,0 +1,115 @@
+//! The inputs of a reconcile, in a form that is cheap to compare. A settled resource is reconciled only when they change.
+
+use std::collections::BTreeMap;
+
+use quorate_plan::{Answer, Budget};
+
+use crate::members::{Status, Target};
+
+/// The inputs that the operator has in memory.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Cached {
+    /// A hash of the versions of the resource and of its objects.
+    pub versions: u64,
+    pub budget: Option<Budget>,
+}
+
+/// What the last reconcile observed.
+#[derive(Debug)]
+pub(crate) struct Inputs {
+    cached: Cached,
+    targets: Vec<Target>,
+    answers: Vec<Answer>,
+    /// Answers that a poll found changed. The reconcile that follows reuses them.
+    polled: Option<BTreeMap<String, Answer>>,
+}
+
+impl Inputs {
+    pub fn new(cached: Cached, targets: Vec<Target>, answers: &BTreeMap<String, Answer>) -> Self {
+        Self {
+            cached,
+            targets,
+            answers: answers.values().cloned().collect(),
+            polled: None,
+        }
+    }
+
+    /// Whether the cached inputs are the same and every member reports the same status.
+    pub async fn poll(&mut self, cached: Cached, members: &Status) -> bool {
+        if cached != self.cached {
+            return false;
+        }
+        let answers = members.of(&self.targets).await;
+        let before = self.answers.iter().map(|answer| &answer.status);
+        let is_same = answers.values().map(|answer| &answer.status).eq(before);
+        self.polled = (!is_same).then_some(answers);
+        is_same
+    }
+
+    /// The answers of the last poll, if they differed and no pod has changed since.
+    pub fn into_polled(self, cached: Cached) -> Option<BTreeMap<String, Answer>> {
+        self.polled.filter(|_| cached == self.cached)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    use serde_json::json;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_poll_detects_a_changed_object_budget_or_member() {
+        let is_ready = Arc::new(AtomicBool::new(true));
+        let shown = Arc::clone(&is_ready);
+        let status = move || {
+            std::future::ready(axum::Json(json!({
+                "schema": quorate_wire::STATUS_VERSION, "kind": "K", "name": "a-0", "version": "1", "featureLevel": 1,
+                "cluster": "c", "incarnation": "i", "state": "Running", "insecure": true,
+                "ready": shown.load(Ordering::Relaxed),
+            })))
+        };
+        let router = axum::Router::new().route("/status", axum::routing::get(status));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let targets = vec![Target {
+            pod: "a-0".into(),
+            pod_uid: "p".into(),
+            health: listener.local_addr().unwrap().to_string(),
+        }];
+        tokio::spawn(axum::serve(listener, router).into_future());
+
+        let members = Status::new().unwrap();
+        let answers = members.of(&targets).await;
+        assert!(answers["a-0"].status.is_ok(), "{answers:?}");
+        let cached = Cached {
+            versions: 1,
+            budget: None,
+        };
+        let mut inputs = Inputs::new(cached, targets, &answers);
+        assert!(inputs.poll(cached, &members).await);
+
+        assert!(
+            !inputs
+                .poll(
+                    Cached {
+                        versions: 2,
+                        ..cached
+                    },
+                    &members
+                )
+                .await
+        );
+        let budget = Some(Budget {
+            left: None,
+            burns: Some(true),
+        });
+        assert!(!inputs.poll(Cached { budget, ..cached }, &members).await);
+        is_ready.store(false, Ordering::Relaxed);
+        assert!(!inputs.poll(cached, &members).await);
+        let polled = inputs.into_polled(cached).unwrap();
+        assert!(!polled["a-0"].status.as_ref().unwrap().ready);
+    }
+}
