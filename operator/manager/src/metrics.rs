@@ -20,7 +20,9 @@ pub(crate) struct Metrics {
     drift: IntCounterVec,
     requests: IntCounterVec,
     /// 1 while this operator holds the lease.
-    pub leads: IntGauge,
+    is_leader: IntGauge,
+    /// Older name of `is_leader`.
+    leads: IntGauge,
     /// A series for each resource whose upgrade waits for a person, as long as it does.
     pub rollouts: IntGaugeVec,
     /// A series for each resource on which no scheduled experiment may begin, as long as that is so.
@@ -69,9 +71,14 @@ impl Metrics {
             &["kind", "result"],
         )?;
         registry.register(Box::new(reconcile.clone()))?;
+        let is_leader = IntGauge::new(
+            "quorate_operator_is_leader",
+            "1 while this operator holds the leader election lease.",
+        )?;
+        registry.register(Box::new(is_leader.clone()))?;
         let leads = IntGauge::new(
             "quorate_operator_leads",
-            "Whether this operator holds the lease.",
+            "Older name of quorate_operator_is_leader.",
         )?;
         registry.register(Box::new(leads.clone()))?;
         let rollouts = IntGaugeVec::new(
@@ -104,10 +111,16 @@ impl Metrics {
             skipped,
             drift,
             requests,
+            is_leader,
             leads,
             rollouts,
             chaos,
         })
+    }
+
+    pub fn set_leader(&self, is_leader: bool) {
+        self.is_leader.set(is_leader.into());
+        self.leads.set(is_leader.into());
     }
 
     pub fn round(&self, kind: &str, result: &str, took: Duration) {

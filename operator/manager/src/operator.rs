@@ -134,14 +134,14 @@ async fn lead(
             () = stop.cancelled() => return Ok(()),
             () = election.win(alive) => {}
         }
-        metrics.leads.set(1);
+        metrics.set_leader(true);
         tracing::info!("holds the lease: working");
         let worked = tokio::select! {
             worked = work_on(settings, kinds, &client, metrics, stop) => Some(worked),
             // At once, with whatever is under way: another may begin soon. What was learnt is forgotten with it.
             () = election.hold(alive) => None,
         };
-        metrics.leads.set(0);
+        metrics.set_leader(false);
         metrics.rollouts.reset();
         if let Some(worked) = worked {
             worked?;

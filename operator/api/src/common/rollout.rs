@@ -83,7 +83,10 @@ pub struct Rollout {
 pub struct Progress {
     /// What is waited for.
     pub phase: RolloutPhase,
-    /// When members began to get it.
+    /// When the rollout started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Time>,
+    /// Older name of `startedAt`, with the same value.
     pub begun: Time,
     /// Since when. Whoever answers names this time: `quorate.dev/rollout: promote TIME`.
     pub since: Time,
@@ -98,7 +101,10 @@ pub struct Progress {
     /// The generation of the spec that asks for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<i64>,
-    /// Since when a member does not come up with it.
+    /// Since when a member with the new revision has been unhealthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unhealthy_since: Option<Time>,
+    /// Older name of `unhealthySince`, with the same value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ails: Option<Time>,
     /// Whether one of those that have it is to lead while it is analysed.
@@ -107,9 +113,22 @@ pub struct Progress {
     /// The AnalysisRun that judges it, where Argo Rollouts does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analysis_run: Option<String>,
-    /// What members had counted when its analysis began.
+    /// Each member's request counters at the start of the analysis.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub baseline: Vec<Counted>,
+    /// Older name of `baseline`, with the same value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub counted: Vec<Counted>,
+}
+
+impl Progress {
+    /// Copies each field that has two names to its newer name. The operator reads only the older names, because every release
+    /// writes them.
+    pub fn fill_aliases(&mut self) {
+        self.started_at = Some(self.begun.clone());
+        self.unhealthy_since.clone_from(&self.ails);
+        self.baseline.clone_from(&self.counted);
+    }
 }
 
 /// What a new revision waits for.

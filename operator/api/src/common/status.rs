@@ -96,6 +96,9 @@ pub struct Status {
     /// The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_spec: Option<String>,
+    /// The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_spec: Option<String>,
     /// What tells the pods of that time from others: a digest of each pool's template.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable_templates: Vec<String>,
@@ -108,8 +111,11 @@ pub struct Status {
     /// The lowest version that a member reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_version: Option<String>,
-    /// What is left of the failures that `spec.slo` allows, of the objective that fares worst; less than nothing when more came.
-    /// Absent where the operator knows no Prometheus that follows its rules.
+    /// Remaining error budget of the worst objective in `spec.slo`, as a percentage. Negative when the budget is overspent.
+    /// Absent unless the operator is configured with a Prometheus that evaluates its rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_budget_remaining: Option<String>,
+    /// Older name of `errorBudgetRemaining`, with the same value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<String>,
     /// The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`.

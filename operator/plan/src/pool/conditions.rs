@@ -30,10 +30,14 @@ pub fn tell(
     let trouble = crews.iter().find_map(|crew| trouble(*crew, step));
     status.observed_generation = generation;
     status.rollout = rollout_report(crews, step);
+    if let Some(progress) = status.rollout.as_mut().and_then(|r| r.progress.as_mut()) {
+        progress.fill_aliases();
+    }
     let budget = crews.first().and_then(|crew| crew.view().budget);
     // Whole percents: a status that changes all the time is written all the time.
     let left = budget.and_then(|budget| budget.left);
     status.budget_left = left.map(|left| format!("{:.0}%", (left * 100.0).floor()));
+    status.error_budget_remaining = status.budget_left.clone();
     let refused = crews
         .first()
         .and_then(|crew| spares_clients(crew.view()).err());

@@ -104,6 +104,9 @@ impl<'p, 'a> Pace<'p, 'a> {
             leads: false,
             analysis_run: None,
             counted: Vec::new(),
+            started_at: None,
+            unhealthy_since: None,
+            baseline: Vec::new(),
         };
         Step::notes(begun).and(Step::waits(
             Reason::UPGRADING,

@@ -20,7 +20,8 @@ mod topic_configs;
 
 pub use alone::Alone;
 pub use broker::{
-    BadRequest, Broker, Flushes, GroupLook, Look, Looked, PartitionId, Produced, ReadPartition,
+    BadRequest, Broker, Flushes, GroupLook, IsrStats, Look, Looked, PartitionId, Produced,
+    ReadPartition,
 };
 pub use clients::{ClientId, Frame};
 pub use log::{Clean, Flush, Scrub};

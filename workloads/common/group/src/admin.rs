@@ -27,7 +27,7 @@ use crate::status::parse_id;
 
 /// Told to who asks for something else.
 const API: &str = "/admin/bootstrap, /admin/members, /admin/members/{id}/promote, /admin/members/{id}/remove, \
-                   /admin/leader, /admin/snapshot, /admin/feature-level and /admin/set-aside";
+                   /admin/leader, /admin/snapshot, /admin/feature-level and /admin/quarantine";
 
 type Answer = Result<Json<ConfigurationStatus>, Refusal>;
 type Member = Result<Path<String>, PathRejection>;
@@ -82,6 +82,7 @@ impl<G: GroupAccess> Admin<G> {
             )
             .route("/admin/leader", post(transfer::<G>).fallback(method))
             .route("/admin/snapshot", post(snapshot::<G>).fallback(method))
+            .route("/admin/quarantine", post(set_aside::<G>).fallback(method))
             .route("/admin/set-aside", post(set_aside::<G>).fallback(method))
             .route("/admin/feature-level", post(raise::<G>).fallback(method))
             .fallback(|uri: Uri| async move { no_such_path(uri.path(), API) })

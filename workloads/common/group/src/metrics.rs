@@ -26,6 +26,10 @@ pub(crate) struct Metrics {
     pub(crate) lag: IntGaugeVec,
     pub(crate) leader_changes: IntCounter,
     pub(crate) ailing: IntGaugeVec,
+    pub(crate) degraded: IntGaugeVec,
+    pub(crate) term: IntGauge,
+    pub(crate) commit_lag: IntGauge,
+    pub(crate) apply_lag: IntGauge,
     pub(crate) handovers: IntCounterVec,
     pub(crate) queue: IntGaugeVec,
     pub(crate) incoming: IntGauge,
@@ -94,6 +98,20 @@ impl Metrics {
                 "ailing",
                 "1 where this keeps the member from leading well",
                 "ailment",
+            )?,
+            degraded: add.gauges(
+                "degraded",
+                "1 while a disk problem makes this member unfit to lead, by reason",
+                "reason",
+            )?,
+            term: add.gauge("term", "Highest Raft term among this member's groups")?,
+            commit_lag: add.gauge(
+                "commit_lag_entries",
+                "Entries appended but not yet committed, in the worst group",
+            )?,
+            apply_lag: add.gauge(
+                "apply_lag_entries",
+                "Entries committed but not yet applied, in the worst group",
             )?,
             handovers: add.counters(
                 "handovers_total",

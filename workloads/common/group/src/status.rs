@@ -202,7 +202,18 @@ impl Publisher {
                 .ailing
                 .with_label_values(&[label(ailment)])
                 .set(has_it);
+            let degraded = self.metrics.degraded.with_label_values(&[label(ailment)]);
+            degraded.set(has_it);
         }
+        let highest = |value: fn(&GroupStatus) -> u64| {
+            let highest = status.groups.iter().map(value).max().unwrap_or(0);
+            i64::try_from(highest).unwrap_or(i64::MAX)
+        };
+        self.metrics.term.set(highest(|group| group.term));
+        let uncommitted = highest(|group| group.last.saturating_sub(group.commit));
+        self.metrics.commit_lag.set(uncommitted);
+        let unapplied = highest(|group| group.commit.saturating_sub(group.applied));
+        self.metrics.apply_lag.set(unapplied);
         self.metrics.groups.set(status.groups.len() as i64);
         self.metrics.groups_led.set(led.clone().count() as i64);
         let mut lags: BTreeMap<&str, u64> = BTreeMap::new();

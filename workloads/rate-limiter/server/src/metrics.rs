@@ -17,6 +17,7 @@ pub struct Metrics {
     /// Counters that are held.
     pub counters: IntGauge,
     crowded_out: IntCounter,
+    capacity_rejections: IntCounter,
     in_doubt: IntCounter,
     decisions: IntCounterVec,
 }
@@ -42,6 +43,11 @@ impl Metrics {
             "quorate_rate_limiter_crowded_out_total",
             "Requests that were refused since all counters were in use",
         )?;
+        let capacity_rejections = IntCounter::new(
+            "quorate_rate_limiter_capacity_rejections_total",
+            "Requests rejected because limits.maxCounters was reached",
+        )?;
+        registry.register(Box::new(capacity_rejections.clone()))?;
         let in_doubt = IntCounter::new(
             "quorate_rate_limiter_in_doubt_total",
             "Requests that a rule decided on by its onPartition, since what was counted is lost",
@@ -53,6 +59,7 @@ impl Metrics {
         Ok(Self {
             counters,
             crowded_out,
+            capacity_rejections,
             in_doubt,
             decisions,
         })
@@ -88,6 +95,7 @@ impl Metrics {
         tally.0[claim.rule.unwrap_or(last)][outcome].inc();
         if finding.is_crowded_out {
             self.crowded_out.inc();
+            self.capacity_rejections.inc();
         }
         if matches!(finding.source, Source::Doubt(_)) {
             self.in_doubt.inc();

@@ -40,6 +40,7 @@ impl Shares {
         let method = |method: Method| async move { no_such_method(method.as_str()) };
         Router::new()
             .route("/admin/layout", post(share_out).fallback(method))
+            .route("/admin/failover", post(give_way).fallback(method))
             .route("/admin/give-way", post(give_way).fallback(method))
             .with_state(Arc::new(self))
     }

@@ -25,6 +25,8 @@ pub struct Metrics {
     errors: IntCounter,
     lookups: IntCounterVec,
     gone: IntCounterVec,
+    evicted: IntCounter,
+    expired: IntCounter,
     keys: IntGauge,
     hot_keys: IntGauge,
     clients: IntGauge,
@@ -94,6 +96,14 @@ impl Metrics {
                 "Keys that went by themselves",
                 "reason",
             )?,
+            evicted: counter(
+                "quorate_cache_evicted_keys_total",
+                "Keys evicted to stay within the memory limit",
+            )?,
+            expired: counter(
+                "quorate_cache_expired_keys_total",
+                "Keys removed because their TTL ended",
+            )?,
             keys: gauge("quorate_cache_keys", "Keys that are there")?,
             hot_keys: gauge(
                 "quorate_cache_hot_keys",
@@ -125,6 +135,8 @@ impl Metrics {
         raise(&self.lookups.with_label_values(&["no"]), counted.misses);
         raise(&self.gone.with_label_values(&["expired"]), counted.expired);
         raise(&self.gone.with_label_values(&["evicted"]), counted.evicted);
+        raise(&self.evicted, counted.evicted);
+        raise(&self.expired, counted.expired);
         self.keys.set(report.keys as i64);
         self.hot_keys.set(report.hot_keys as i64);
         self.clients.set(report.clients as i64);

@@ -23,6 +23,7 @@ mod replicas;
 mod scrub;
 mod seat;
 mod serve;
+mod stats;
 #[cfg(test)]
 mod tests;
 mod told;
@@ -51,6 +52,7 @@ use crate::settings::Settings;
 pub use look::{GroupLook, Look, Looked, ReadPartition};
 pub use produce::Produced;
 pub use serve::BadRequest;
+pub use stats::IsrStats;
 
 /// How often what is old is looked for.
 const RETAIN_EVERY: Millis = 30_000;

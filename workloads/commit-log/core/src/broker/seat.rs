@@ -183,7 +183,7 @@ impl Broker {
         found
     }
 
-    fn count(&self, is_meant: impl Fn(&Keepers, usize) -> bool) -> usize {
+    pub(super) fn count(&self, is_meant: impl Fn(&Keepers, usize) -> bool) -> usize {
         let topics = self.seat.state.topics.values();
         let counted = topics.map(|topic| {
             let least = topic.least_in_sync as usize;

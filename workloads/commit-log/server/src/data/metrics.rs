@@ -1,9 +1,10 @@
 //! What a member counts.
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
-use quorate_commit_log_core::{Millis, Produced};
+use quorate_commit_log_core::{Broker, Millis, Produced};
 
 use super::Report;
+use super::offset_metrics::OffsetMetrics;
 
 /// What the data thread counts as it goes, and what it publishes now and then.
 #[derive(Clone)]
@@ -37,6 +38,10 @@ pub struct Metrics {
     lagging: IntGauge,
     unread: IntGauge,
     clients: IntGauge,
+    leaders: IntGauge,
+    under_replicated: IntGauge,
+    under_min_isr: IntGauge,
+    offsets: OffsetMetrics,
 }
 
 impl Metrics {
@@ -120,6 +125,19 @@ impl Metrics {
                 "Partitions that a consumer group wants to read, and nobody in it has for a minute",
             )?,
             clients: gauge("quorate_commit_log_clients", "Connected clients")?,
+            leaders: gauge(
+                "quorate_commit_log_leader_partitions",
+                "Partitions that this broker leads",
+            )?,
+            under_replicated: gauge(
+                "quorate_commit_log_under_replicated_partitions",
+                "Partitions led by this broker with a replica outside the ISR",
+            )?,
+            under_min_isr: gauge(
+                "quorate_commit_log_under_min_isr_partitions",
+                "Partitions led by this broker whose ISR is smaller than min.insync.replicas",
+            )?,
+            offsets: OffsetMetrics::new(registry)?,
         })
     }
 
@@ -140,5 +158,14 @@ impl Metrics {
         self.lagging.set(report.lags_in as i64);
         self.unread.set(report.unread as i64);
         self.clients.set(report.clients as i64);
+    }
+
+    /// Updates the ISR and offset gauges.
+    pub fn publish_partitions(&mut self, broker: &Broker, now: Millis) {
+        let isr = broker.isr_stats();
+        self.leaders.set(isr.leaders as i64);
+        self.under_replicated.set(isr.under_replicated as i64);
+        self.under_min_isr.set(isr.under_min_isr as i64);
+        self.offsets.refresh(broker, now);
     }
 }

@@ -6,6 +6,7 @@ mod door;
 mod flush;
 mod lines;
 mod metrics;
+mod offset_metrics;
 mod others;
 mod room;
 mod scrub;

@@ -283,6 +283,7 @@ impl Shard {
             faults: faults.chain(leaderless).collect(),
         };
         self.metrics.publish(&report);
+        self.metrics.publish_partitions(&self.broker, now());
         report
     }
 

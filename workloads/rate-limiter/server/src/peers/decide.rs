@@ -245,7 +245,7 @@ impl Peers {
         let members = self.most_members.load(Ordering::Relaxed);
         let (mut gossip, now) = (lock(&self.gossip), self.ledger.now());
         if gossip.heard_within(now).is_none() {
-            self.alone.inc();
+            self.count_local_fallback();
         }
         gossip.decide(claims, purpose, members, now, |seen| {
             self.decide_here(seen, purpose)
@@ -254,10 +254,17 @@ impl Peers {
 
     /// By what the rule says for when the owner cannot be asked.
     fn decide_alone(&self, claims: &[Claim], purpose: Purpose) -> Vec<Finding> {
-        self.alone.inc();
+        self.count_local_fallback();
         let members = self.most_members.load(Ordering::Relaxed);
         decide_alone(claims, members, |shares| {
             self.ledger.decide(shares, purpose)
         })
+    }
+
+    fn count_local_fallback(&self) {
+        self.alone.inc();
+        if let Some(counter) = &self.local_fallback {
+            counter.inc();
+        }
     }
 }

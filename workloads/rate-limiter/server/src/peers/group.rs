@@ -107,6 +107,11 @@ pub async fn start(
         "Requests that were decided on without the members that should have had a part in it",
     )?;
     registry.register(Box::new(alone.clone()))?;
+    let local_fallback = IntCounter::new(
+        "quorate_rate_limiter_local_fallback_total",
+        "Requests decided locally because the responsible members were unreachable",
+    )?;
+    registry.register(Box::new(local_fallback.clone()))?;
     let government = Government {
         handle,
         running,
@@ -114,6 +119,7 @@ pub async fn start(
         _data: data,
     };
     let mut peers = Peers::new(id, roads, ledger, alone);
+    peers.local_fallback = Some(local_fallback);
     peers.group = Some(government.handle.group(GROUP));
     peers.returns.store(returns, Ordering::Relaxed);
     Ok((peers, government))

@@ -81,6 +81,8 @@ pub struct Peers {
     heard: Mutex<BTreeMap<Id, Duration>>,
     turn: tokio::sync::Mutex<()>,
     alone: IntCounter,
+    /// The same count as `alone`, under its conventional metric name.
+    local_fallback: Option<IntCounter>,
 }
 
 /// Frames between members.
@@ -119,6 +121,7 @@ impl Peers {
             heard: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
             alone,
+            local_fallback: None,
         }
     }
 

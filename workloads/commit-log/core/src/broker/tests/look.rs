@@ -85,6 +85,9 @@ fn of_a_group_it_is_seen_what_it_has_before_it() {
         reader: None,
     };
     assert_eq!(seen.partitions, [(("t".to_owned(), 0), read)].into());
+    let committed: Vec<_> = lab.broker.committed_offsets().collect();
+    assert_eq!(committed, [("g", "t", 0, 1)]);
+    assert_eq!(lab.broker.high_watermarks().next(), Some(("t", 0, 3)));
     assert_eq!(lab.broker.host_of_group("g"), Some("here"));
     assert!(lab.broker.hosts_of_groups().is_empty());
 }
