@@ -8,13 +8,17 @@ use clap::builder::{EnumValueParser, OsStringValueParser, PossibleValue, TypedVa
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use super::TopicsArgs;
+use crate::completion::CompletionArgs;
+use crate::label_selector::LabelSelector;
+use crate::template::Template;
+use crate::version::VersionArgs;
+use crate::wait::WaitArgs;
 
 /// Runs Quorate's resources on this machine, and looks after them.
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
     version,
-    disable_help_subcommand = true,
     after_help = "Examples:\n  quorate example        (lists the kinds)\n  quorate example cache | quorate up -f -"
 )]
 pub(crate) struct Quorate {
@@ -55,7 +59,7 @@ pub(crate) enum Command {
     Example(ExampleArgs),
     /// Shows objects of the running `up`.
     #[command(
-        after_help = "Examples:\n  quorate get pods -o wide\n  quorate get KIND NAME -o json\n  quorate get pod/NAME -o yaml\n  quorate get KIND NAME -o jsonpath='{.status.endpoints.client[0]}'"
+        after_help = "Examples:\n  quorate get all\n  quorate get pods -o wide -w\n  quorate get pods -l app.kubernetes.io/instance=demo -o name\n  quorate get KIND NAME -o json\n  quorate get pod/NAME -o yaml\n  quorate get KIND NAME -o jsonpath='{.status.endpoints.client[0]}'"
     )]
     Get(GetArgs),
     /// Tells everything about one object: spec, status, pods and events.
@@ -75,15 +79,22 @@ pub(crate) enum Command {
     /// be refused, and by which predicate. The operator's own decisions say so, on what runs now; where nothing runs, on nothing.
     #[command(after_help = "Example:\n  quorate plan -f mine.yaml")]
     Plan(PlanArgs),
-    /// Sets how many members a resource has.
+    /// Sets the size of a resource, as `kubectl scale` does.
+    ///
+    /// For a cache this is the number of shards (`spec.shards`), not the replicas per shard. For the other kinds it is the
+    /// number of members.
     #[command(after_help = "Example:\n  quorate scale KIND/NAME --members 5")]
     Scale(ScaleArgs),
     /// Tells how an upgrade stands that `spec.rollout` leads by steps, and says what it waits for.
     #[command(
-        disable_help_subcommand = true,
-        after_help = "Examples:\n  quorate rollout status KIND/NAME\n  quorate rollout promote KIND/NAME"
+        after_help = "Examples:\n  quorate rollout status KIND/NAME\n  quorate rollout promote KIND/NAME\n  quorate rollout restart KIND/NAME\n  quorate rollout undo KIND/NAME"
     )]
     Rollout(RolloutArgs),
+    /// Waits until objects meet a condition, and exits with 1 after the timeout.
+    #[command(
+        after_help = "Examples:\n  quorate wait KIND/NAME --for=condition=Ready --timeout=2m\n  quorate wait KIND/NAME --for=jsonpath='{.status.readyReplicas}'=3\n  quorate wait pods -l app.kubernetes.io/instance=demo --for=delete"
+    )]
+    Wait(WaitArgs),
     /// Deletes objects. The data of a resource stays or goes as its own retention policy says.
     #[command(
         after_help = "Examples:\n  quorate delete KIND NAME\n  quorate delete pod NAME      (it comes back)\n  quorate delete -f mine.yaml"
@@ -94,13 +105,12 @@ pub(crate) enum Command {
     Logs(LogsArgs),
     /// Looks into topics, and writes to them.
     #[command(
-        disable_help_subcommand = true,
-        after_help = "Examples:\n  quorate log topics\n  quorate log tail greetings -f\n  seq 1000 | quorate log produce numbers\n  quorate log lag readers"
+        visible_alias = "log",
+        after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers"
     )]
-    Log(TopicsArgs),
+    Kafka(TopicsArgs),
     /// Breaks a resource of the running `up` on purpose.
     #[command(
-        disable_help_subcommand = true,
         after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"
     )]
     Chaos(ChaosArgs),
@@ -110,6 +120,14 @@ pub(crate) enum Command {
     /// it lists what there is to see. It has a folder of its own, and leaves nothing behind.
     #[command(after_help = "Examples:\n  quorate demo\n  quorate demo KIND NAME --brief")]
     Demo(DemoArgs),
+    /// Prints the version of the CLI, and of `quorate up` if it is running.
+    #[command(after_help = "Example:\n  quorate version -o json")]
+    Version(VersionArgs),
+    /// Prints a shell completion script.
+    #[command(
+        after_help = "Examples:\n  source <(quorate completion bash)\n  source <(quorate completion zsh)\n  quorate completion fish | source"
+    )]
+    Completion(CompletionArgs),
     /// Starts a pod's process; `up` calls it.
     #[command(name = "__launch", hide = true)]
     Launch {
@@ -141,6 +159,10 @@ pub(crate) struct UpArgs {
     /// Lets `quorate chaos run` make the members' disks slow, or fail: a file system of ours (FUSE) lies before their volumes.
     #[arg(long)]
     pub chaos: bool,
+    /// Opens a copy of a state folder although the original still exists. The copy gets its own addresses and runs
+    /// independently.
+    #[arg(long)]
+    pub allow_copy: bool,
     /// Tells details too: what each step waits for, and which fields have no effect on this machine.
     #[arg(short, long)]
     pub verbose: bool,
@@ -155,9 +177,20 @@ pub(crate) struct ExampleArgs {
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
     /// KIND, or KIND/NAME: a kind's name, plural or short name, or pods and what else resources are made of.
+    ///
+    /// Separate several kinds with commas. `all` selects Quorate's kinds, pods, services and StatefulSets.
     pub kind: String,
-    /// Only this object.
-    pub name: Option<String>,
+    /// Object names, or more KIND/NAME.
+    pub names: Vec<String>,
+    /// Selects objects by label, such as app=a,tier!=b.
+    #[arg(short = 'l', long)]
+    pub selector: Option<LabelSelector>,
+    /// Keeps running, and prints each object again when it changes.
+    #[arg(short, long)]
+    pub watch: bool,
+    /// Omits the header of tables.
+    #[arg(long)]
+    pub no_headers: bool,
     /// Where it lives.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
@@ -166,20 +199,29 @@ pub(crate) struct GetArgs {
     pub all_namespaces: bool,
     /// How to print it: a table when absent.
     ///
-    /// `jsonpath={PATH}` prints the values at one JSONPath, as kubectl does, and fails if there is none.
+    /// `jsonpath=TEMPLATE` renders a JSONPath template, as kubectl does. A template of only one field fails if it is missing.
     #[arg(short, long, value_name = "FORMAT", value_parser = OutputParser)]
     pub output: Option<Output>,
 }
 
-/// The value of `get --output`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Output {
-    Format(Format),
-    /// A JSONPath, without its braces.
-    JsonPath(String),
+impl GetArgs {
+    pub fn is_wide(&self) -> bool {
+        self.output == Some(Output::Format(Format::Wide))
+    }
+
+    pub fn is_table(&self) -> bool {
+        self.output.is_none() || self.is_wide()
+    }
 }
 
-/// Parses `jsonpath={PATH}` or the name of a [`Format`].
+/// The value of `get --output`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Output {
+    Format(Format),
+    JsonPath(Template),
+}
+
+/// Parses `jsonpath=TEMPLATE` or the name of a [`Format`].
 #[derive(Clone)]
 struct OutputParser;
 
@@ -205,12 +247,9 @@ impl TypedValueParser for OutputParser {
     }
 }
 
-fn json_path(text: &str) -> Result<Output, &'static str> {
-    let path = text.strip_prefix("jsonpath={");
-    let path = path.and_then(|path| path.strip_suffix('}'));
-    path.filter(|path| path.starts_with('.') && !path.contains(['{', '}']))
-        .map(|path| Output::JsonPath(path.to_owned()))
-        .ok_or("write one path in braces, as in jsonpath='{.metadata.name}'")
+fn json_path(text: &str) -> Result<Output, String> {
+    let template = text.strip_prefix("jsonpath=").unwrap_or_default();
+    template.parse().map(Output::JsonPath)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -221,6 +260,8 @@ pub(crate) enum Format {
     Yaml,
     /// A table with more columns.
     Wide,
+    /// KIND/NAME, one per line.
+    Name,
 }
 
 #[derive(Debug, Args)]
@@ -239,6 +280,20 @@ pub(crate) struct ApplyArgs {
     /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1.., required = true)]
     pub files: Vec<PathBuf>,
+    /// Validates and prints what would change, without changing anything. Without a value it is `client`.
+    #[arg(long, value_name = "MODE", num_args = 0..=1, require_equals = true, default_value = "none", default_missing_value = "client")]
+    pub dry_run: DryRun,
+}
+
+/// The value of `apply --dry-run`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum DryRun {
+    /// Applies the manifests.
+    None,
+    /// Compares with the running `up` if there is one.
+    Client,
+    /// Requires a running `up`.
+    Server,
 }
 
 #[derive(Debug, Args)]
@@ -257,7 +312,7 @@ pub(crate) struct ScaleArgs {
     pub kind: String,
     /// Which, when it is not in KIND/NAME.
     pub name: Option<String>,
-    /// How many.
+    /// The new size: shards for a cache, members for the other kinds.
     #[arg(
         long,
         visible_alias = "members",
@@ -286,6 +341,10 @@ pub(crate) enum RolloutCommand {
     Abort(ObjectArgs),
     /// Tries again what was taken back, or analyses again what could not be judged.
     Retry(ObjectArgs),
+    /// Restarts all members with a rolling upgrade, one at a time.
+    Restart(ObjectArgs),
+    /// Rolls back to the previous revision with a rolling upgrade. Size and storage do not change.
+    Undo(ObjectArgs),
 }
 
 #[derive(Debug, Args)]
@@ -298,6 +357,9 @@ pub(crate) struct DeleteArgs {
     /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1..)]
     pub files: Vec<PathBuf>,
+    /// Selects objects by label, such as app=a,tier!=b.
+    #[arg(short = 'l', long, conflicts_with = "files")]
+    pub selector: Option<LabelSelector>,
     /// Where they live.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
@@ -417,12 +479,12 @@ mod tests {
     }
 
     #[test]
-    fn the_output_is_a_format_or_one_json_path() {
+    fn the_output_is_a_format_or_a_json_path_template() {
         let parse = |text: &str| OutputParser.parse_ref(&Quorate::command(), None, text.as_ref());
         assert_eq!(parse("yaml").unwrap(), Output::Format(Format::Yaml));
-        let path = Output::JsonPath(".a[0]".to_owned());
+        let path = Output::JsonPath("{.a[0]}".parse().unwrap());
         assert_eq!(parse("jsonpath={.a[0]}").unwrap(), path);
-        for bad in ["xml", "jsonpath", "jsonpath=.a", "jsonpath={.a}:{.b}"] {
+        for bad in ["xml", "jsonpath", "jsonpath=.a", "jsonpath={.a}:{.b"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }

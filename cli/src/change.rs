@@ -3,23 +3,39 @@
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use quorate_local::{Control, ControlError, Difference, ResourceType, sorts};
+use quorate_local::{Control, ControlError, Difference, ResourceType, Writers, dry_run, sorts};
 use serde_json::Value;
 
-use crate::args::{ApplyArgs, DeleteArgs, ScaleArgs};
-use crate::get::{one, target};
+use crate::args::{ApplyArgs, DeleteArgs, DryRun, ScaleArgs};
+use crate::get::one;
 use crate::manifest::{self, label};
+use crate::selection::queries;
 
 /// So long a deletion goes without a word.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-pub(crate) async fn apply(control: &Control, args: &ApplyArgs) -> anyhow::Result<()> {
+/// `control` may be `None` only for a client dry run.
+pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow::Result<()> {
+    let suffix = match args.dry_run {
+        DryRun::None => "",
+        DryRun::Client => " (dry run)",
+        DryRun::Server => " (server dry run)",
+    };
     let (documents, mut tally) = manifest::read(&args.files)?.warn().tallied(0);
     for document in &documents {
         let label = label(document);
-        match control.apply(document).await {
+        let outcome = match (control, args.dry_run) {
+            (Some(control), DryRun::None) => control.apply(document).await,
+            _ => match dry_run(control, document).await {
+                Err(ControlError::NothingRuns(_)) if args.dry_run == DryRun::Client => {
+                    dry_run(None, document).await
+                }
+                outcome => outcome,
+            },
+        };
+        match outcome {
             Ok((applied, difference)) => {
-                println!("{label} {}", format!("{applied:?}").to_lowercase());
+                println!("{label} {}{suffix}", format!("{applied:?}").to_lowercase());
                 tell(&difference);
             }
             Err(error @ ControlError::NothingRuns(_)) => return Err(error.into()),
@@ -30,7 +46,7 @@ pub(crate) async fn apply(control: &Control, args: &ApplyArgs) -> anyhow::Result
 }
 
 /// Prints what changed; what will be missed, to standard error.
-fn tell(difference: &Difference) {
+pub(crate) fn tell(difference: &Difference) {
     for field in &difference.fields {
         println!("  {field}");
     }
@@ -46,6 +62,15 @@ pub(crate) async fn scale(control: &Control, args: &ScaleArgs) -> anyhow::Result
         .await?;
     println!("{}/{name} scaled", resource.singular);
     tell(&difference);
+    // A kind may have a `spec.replicas` that is not its size.
+    let field = resource.replicas_path().unwrap_or_default().join(".");
+    let object = control.get(resource, Some(&args.namespace), Some(name));
+    if field != "spec.replicas" && !object.await?["spec"]["replicas"].is_null() {
+        eprintln!(
+            "Note: --replicas sets {field} of a {}. To change spec.replicas, use `quorate apply`.",
+            resource.kind
+        );
+    }
     Ok(())
 }
 
@@ -53,16 +78,32 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
     let manifest = manifest::read(&args.files)?;
     let mut targets = Vec::new();
     if let Some(kind) = &args.kind {
-        let (resource, inline) = target(kind, None)?;
-        ensure!(
-            inline.is_none() || args.names.is_empty(),
-            "write KIND NAME or KIND/NAME, not both"
-        );
-        let names = inline
-            .into_iter()
-            .chain(args.names.iter().map(String::as_str));
-        targets.extend(names.map(|name| (resource, args.namespace.as_str(), name)));
-        ensure!(!targets.is_empty(), "say which: {} NAME", resource.singular);
+        let namespace = args.namespace.as_str();
+        let mut queries = queries(kind, &args.names, Some(namespace), args.selector.as_ref())?;
+        if kind == "all" {
+            // Services and StatefulSets are deleted with their owners.
+            queries.retain(|query| query.resource.writers != Writers::Host);
+        }
+        for query in queries {
+            let resource = query.resource;
+            if let Some(name) = query.name {
+                targets.push((resource, namespace, name.to_owned()));
+                continue;
+            }
+            ensure!(
+                args.selector.is_some(),
+                "say which: {} NAME, or -l SELECTOR",
+                resource.singular
+            );
+            let objects = query.list(control).await?;
+            let names = objects
+                .iter()
+                .filter_map(|object| object["metadata"]["name"].as_str());
+            targets.extend(names.map(|name| (resource, namespace, name.to_owned())));
+        }
+        if targets.is_empty() {
+            eprintln!("No resources found in namespace {namespace}.");
+        }
     }
     let (documents, mut tally) = manifest.tallied(targets.len());
     for document in &documents {
@@ -70,13 +111,15 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
         let namespace = metadata["namespace"].as_str().unwrap_or(&args.namespace);
         let name = metadata["name"].as_str().unwrap_or_default();
         match sorts().writable(document) {
-            Ok(resource) => targets.push((resource, namespace, name)),
+            Ok(resource) => targets.push((resource, namespace, name.to_owned())),
             Err(error) => tally.fault(format!("{}: {error}", label(document))),
         }
     }
     for (resource, namespace, name) in targets {
-        match delete_one(control, resource, namespace, name, !args.no_wait).await {
+        match delete_one(control, resource, namespace, &name, !args.no_wait).await {
             Ok(()) => println!("{}/{name} deleted", resource.singular),
+            // It was deleted since it was listed, for example with its owner.
+            Err(ControlError::Refused { code: 404, .. }) if args.selector.is_some() => {}
             Err(error @ ControlError::NothingRuns(_)) => return Err(error.into()),
             Err(error) => tally.fault(format!("{}/{name}: {error}", resource.singular)),
         }

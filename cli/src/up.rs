@@ -59,6 +59,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
             images,
             launcher,
             documents,
+            allow_copy: args.allow_copy,
         },
     )
     .map_err(|error| {

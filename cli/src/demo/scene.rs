@@ -108,6 +108,7 @@ impl Scene {
             images,
             launcher: vec![itself, "__launch".into()],
             documents: vec![resource],
+            allow_copy: false,
         })?;
         Ok(Self {
             brief,

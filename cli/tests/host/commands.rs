@@ -101,6 +101,21 @@ fn scale_writes_the_number_and_nothing_that_is_not_allowed() {
 }
 
 #[test]
+fn scale_says_that_it_changes_the_shards_of_a_cache() {
+    let mut host = Host::new();
+    let file = host.folder.path().join("cache.yaml");
+    let cache = "apiVersion: quorate.dev/v1alpha1\nkind: Cache\nmetadata: {name: keys}\nspec: {paused: true}\n";
+    std::fs::write(&file, cache).unwrap();
+    host.start_three();
+    host.ok("apply", &["-f", file.to_str().unwrap()]);
+    let output = host.run("scale", &["cache", "keys", "--replicas", "2"]);
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert_eq!(said, "cache/keys scaled\n  shards 1 -> 2\n");
+    let note = String::from_utf8_lossy(&output.stderr);
+    assert!(note.contains("--replicas sets spec.shards"), "{note}");
+}
+
+#[test]
 fn a_file_that_does_not_state_the_members_does_not_own_them() {
     let mut host = Host::new();
     let manifest = host.manifest_with("limits: {maxSessions: 7}");

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::fixture::{Host, KIND, addresses, is_alive};
+use crate::fixture::{Host, KIND, addresses, is_alive, signal};
 
 fn pids(members: &[(String, i32)]) -> Vec<i32> {
     members.iter().map(|(_, pid)| *pid).collect()
@@ -102,15 +102,49 @@ fn a_copied_folder_is_refused_with_the_way_out() {
         "{said}"
     );
     assert_eq!(host.starts().len(), 3);
-    // Told to take the place of one that is gone, while that one has its addresses.
-    fs::remove_file(copy.join("folder.json")).unwrap();
-    host.start(&["--image", &image]);
+    assert!(said.contains("--allow-copy"), "{said}");
+    host.start(&["--image", &image, "--allow-copy"]);
     host.wait_running(3);
     let kept: Vec<Value> = fs::read_dir(original.join("objects/pods/default"))
         .unwrap()
         .map(|file| serde_json::from_slice(&fs::read(file.unwrap().path()).unwrap()).unwrap())
         .collect();
     assert!(addresses(&host.pods()).is_disjoint(&addresses(&kept)));
+}
+
+#[test]
+fn a_restored_backup_opens_once_the_members_of_the_lost_folder_are_gone() {
+    let mut host = Host::new();
+    let members = host.start_three();
+    let uid = |host: &Host| host.json(&[KIND, "fake"])["metadata"]["uid"].clone();
+    let before = uid(&host);
+    host.signal_up(Signal::KILL);
+    host.wait_up();
+    let (state, backup) = (host.state(), host.folder.path().join("backup"));
+    let copied = Command::new("cp")
+        .arg("-a")
+        .args([&state, &backup])
+        .status();
+    assert!(copied.unwrap().success());
+    fs::remove_dir_all(&state).unwrap();
+    fs::rename(&backup, &state).unwrap();
+
+    let image = host.image("healthy");
+    let said = host.refused("up", &["--image", &image]);
+    for pid in pids(&members) {
+        signal(pid, Signal::KILL);
+    }
+    let is_named = |pid: &i32| said.contains(&pid.to_string());
+    assert!(pids(&members).iter().all(is_named), "{said}");
+    host.wait_for("their end", Duration::from_secs(10), |_| {
+        members.iter().all(|(_, pid)| !is_alive(*pid)).then_some(())
+    });
+    host.start(&["--image", &image]);
+    host.wait_running(3);
+    assert_eq!(uid(&host), before);
+    host.wait_for("the notice", Duration::from_secs(10), |host| {
+        host.said().contains("restored from a backup").then_some(())
+    });
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! They run one after the other (two cores), need root for iptables and FUSE, and print what they measured.
 #![allow(clippy::unwrap_used, missing_docs)]
 
+mod adoption;
 mod cache;
 mod commit_log;
 mod demonstrations;

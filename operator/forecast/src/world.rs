@@ -60,7 +60,10 @@ impl World {
     ) -> Self {
         let text = |field: &str| resource["metadata"][field].as_str().unwrap_or_default();
         let (namespace, name, uid) = (text("namespace"), text("name"), text("uid"));
-        let mut members = Members::new(kind, desired.voters(), namespace, name, uid)
+        let cluster_id = resource["status"]["adoptedClusterId"]
+            .as_str()
+            .unwrap_or(uid);
+        let mut members = Members::new(kind, desired.voters(), namespace, name, cluster_id)
             .with_first_set(kind.sets_of(&resource).swap_remove(0));
         members.group.is_idle = true;
         let Observed {

@@ -99,9 +99,9 @@ impl Difference {
                 Some(policy) if policy == "Delete" => "with their data",
                 _ => "their data stays",
             };
+            let unit = path.last().map_or("members", String::as_str);
             self.warnings.push(format!(
-                "{} {old} -> {new}: {} members go, {data}",
-                path.last().map_or("members", String::as_str),
+                "{unit} {old} -> {new}: {} {unit} go, {data}",
                 old - new
             ));
         }

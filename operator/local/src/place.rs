@@ -1,8 +1,8 @@
 //! Which folder this is: what tells one that moved from one that was copied, and whether our formats are its own.
 //!
-//! A folder that moved is the same folder under another name. One that was copied is not: members of both would bear the
-//! same identities and form one group, and the same addresses would answer with either's data. A move keeps the inode,
-//! a copy has another.
+//! A move keeps the folder's inode; a copy has another. A copy whose original is gone is a restored backup, and opens. A copy
+//! beside its original is more often a mistake, so it opens only on request. Its members have the identities of the original's,
+//! and must never reach them.
 
 use std::ffi::OsString;
 use std::fs;
@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::state_dir::{Durability, StateDir, StateDirError, io_error, replace_json};
+use crate::state_dir::{Durability, StateDir, StateDirError, io_error, replace_file, replace_json};
 
 /// Of the layout of the folder and of what is kept in it.
 const FORMAT: u32 = 1;
@@ -21,15 +21,21 @@ const FORMAT: u32 = 1;
 /// Why a folder is not one to run.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
-    /// It was made from another one.
-    #[error("{} is a copy of {}: its members would bear the same identities, and join the original's; remove the copy, or, if the original is gone for good, remove {} to say that this folder takes its place", dir.display(), original.display(), note.display())]
+    /// It is a copy of a folder that still exists.
+    #[error("{} is a copy of {}, which still exists; run `quorate up --allow-copy` once to use the copy independently, or name the original with --state-dir", dir.display(), original.display())]
     Copied {
         /// The folder.
         dir: PathBuf,
-        /// Where the one stood that it was made from.
+        /// The folder that it was copied from.
         original: PathBuf,
-        /// The file that says so.
-        note: PathBuf,
+    },
+    /// It was restored over a folder whose members still run.
+    #[error("{} was restored from a backup, but members of the folder that it replaced still run and would write to it; stop them first: kill -9 {pids}", dir.display())]
+    Replaced {
+        /// The folder.
+        dir: PathBuf,
+        /// The processes, separated by spaces.
+        pids: String,
     },
     /// A later `quorate` wrote it.
     #[error("{} has format {format}, and this `quorate` knows {FORMAT}; use the later `quorate` that wrote it, or name another folder with --state-dir (nothing was changed)", dir.display())]
@@ -92,10 +98,27 @@ impl Note {
             && self.inode == other.inode
             && (self.device == other.device || self.path == other.path)
     }
+
+    /// Whether the folder that wrote this note is still at its path.
+    fn is_in_place(&self) -> bool {
+        let found = StateDir::existing(&self.path).and_then(|dir| Self::of(&dir));
+        found.is_ok_and(|found| self.is_same_folder(&found))
+    }
 }
 
-/// Sees that the folder is no copy and of our format; says where it stood when it moved. The caller holds its lock.
-pub(crate) fn settle(dir: &StateDir) -> Result<Option<PathBuf>, PlaceError> {
+/// What happened to a folder since it was last opened.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// Nothing, or it is new.
+    Unchanged,
+    /// It was renamed from this path.
+    Moved(PathBuf),
+    /// It is a copy of the folder that had this path.
+    Restored(PathBuf),
+}
+
+/// Checks that the folder may be opened, and records where it is now. The caller holds its lock.
+pub(crate) fn settle(dir: &StateDir, allow_copy: bool) -> Result<Origin, PlaceError> {
     let note = dir.note();
     let now = Note::of(dir)?;
     let text = match fs::read(&note) {
@@ -118,22 +141,47 @@ pub(crate) fn settle(dir: &StateDir) -> Result<Option<PathBuf>, PlaceError> {
     let before: Option<Note> = text
         .as_deref()
         .and_then(|text| serde_json::from_slice(text).ok());
-    if let Some(before) = &before
-        && !before.is_same_folder(&now)
-    {
-        return Err(PlaceError::Copied {
-            dir: dir.root().to_owned(),
-            original: before.path.clone(),
-            note,
-        });
-    }
+    let origin = match &before {
+        Some(before) if !before.is_same_folder(&now) => Origin::Restored(before.path.clone()),
+        Some(before) if before.path != now.path => Origin::Moved(before.path.clone()),
+        _ => Origin::Unchanged,
+    };
     inhabitants(dir)?;
+    if let Origin::Restored(original) = &origin {
+        if !allow_copy && before.as_ref().is_some_and(Note::is_in_place) {
+            return Err(PlaceError::Copied {
+                dir: dir.root().to_owned(),
+                original: original.clone(),
+            });
+        }
+        isolate(dir)?;
+    }
     if before.as_ref() != Some(&now) {
         replace_json(&note, &now, Durability::Machine)?;
     }
-    Ok(before
-        .map(|before| before.path)
-        .filter(|path| *path != now.path))
+    Ok(origin)
+}
+
+/// Separates a restored folder from the members of its original.
+fn isolate(dir: &StateDir) -> Result<(), PlaceError> {
+    let hosts = dir.hosts_file();
+    // No member was started from this copy yet, so any process that uses its path belongs to the folder that it replaced.
+    let uses_path =
+        |pid: &u32| variable(*pid, "QUORATE_HOSTS_FILE").is_some_and(|it| it == hosts.as_os_str());
+    let pids = processes()?.filter(uses_path).map(|pid| pid.to_string());
+    let pids = pids.collect::<Vec<_>>().join(" ");
+    if !pids.is_empty() {
+        let dir = dir.root().to_owned();
+        return Err(PlaceError::Replaced { dir, pids });
+    }
+    // The copied table resolves the pods' names to the original's addresses.
+    Ok(replace_file(&hosts, b"", Durability::Machine)?)
+}
+
+/// The IDs of all processes.
+fn processes() -> Result<impl Iterator<Item = u32>, StateDirError> {
+    let entries = fs::read_dir("/proc").map_err(io_error("cannot read", Path::new("/proc")))?;
+    Ok(entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()))
 }
 
 /// Processes that were started with this folder's path when another folder stood there. They hold the lock of their pod
@@ -141,13 +189,7 @@ pub(crate) fn settle(dir: &StateDir) -> Result<Option<PathBuf>, PlaceError> {
 fn inhabitants(dir: &StateDir) -> Result<(), PlaceError> {
     let hosts = dir.hosts_file();
     let mut found: Vec<(u32, PathBuf)> = Vec::new();
-    for process in fs::read_dir("/proc").map_err(io_error("cannot read", Path::new("/proc")))? {
-        let Some(pid) = process
-            .ok()
-            .and_then(|entry| entry.file_name().to_str()?.parse().ok())
-        else {
-            continue;
-        };
+    for pid in processes()? {
         // Those of other users are not ours, and those that ended meanwhile are nobody's.
         if let Some(folder) = folder_of(pid, &hosts)
             && !is_same(&folder, dir.root())
@@ -208,23 +250,29 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let (first, second) = (temp.path().join("first"), temp.path().join("second"));
         let dir = StateDir::create(&first).unwrap();
-        assert_eq!(settle(&dir).unwrap(), None);
-        assert_eq!(settle(&dir).unwrap(), None);
+        assert_eq!(settle(&dir, false).unwrap(), Origin::Unchanged);
+        assert_eq!(settle(&dir, false).unwrap(), Origin::Unchanged);
 
         fs::rename(&first, &second).unwrap();
         let moved = StateDir::create(&second).unwrap();
-        assert_eq!(settle(&moved).unwrap(), Some(dir.root().to_owned()));
-        assert_eq!(settle(&moved).unwrap(), None);
+        assert_eq!(
+            settle(&moved, false).unwrap(),
+            Origin::Moved(dir.root().to_owned())
+        );
+        assert_eq!(settle(&moved, false).unwrap(), Origin::Unchanged);
 
         let copy = StateDir::create(&first).unwrap();
         fs::copy(moved.note(), copy.note()).unwrap();
-        let said = settle(&copy).unwrap_err().to_string();
+        let said = settle(&copy, false).unwrap_err().to_string();
         assert!(
             said.contains(&format!("is a copy of {}", moved.root().display())),
             "{said}"
         );
-        fs::remove_file(copy.note()).unwrap();
-        assert_eq!(settle(&copy).unwrap(), None);
+        fs::write(copy.hosts_file(), "127.0.1.1 demo-0\n").unwrap();
+        let restored = Origin::Restored(moved.root().to_owned());
+        assert_eq!(settle(&copy, true).unwrap(), restored);
+        assert_eq!(fs::read_to_string(copy.hosts_file()).unwrap(), "");
+        assert_eq!(settle(&copy, false).unwrap(), Origin::Unchanged);
     }
 
     #[test]
@@ -249,12 +297,12 @@ mod tests {
         let later = r#"{"format": 2, "place": "of another form"}"#;
         fs::write(dir.note(), later).unwrap();
         assert!(matches!(
-            settle(&dir),
+            settle(&dir, false),
             Err(PlaceError::Newer { format: 2, .. })
         ));
         assert_eq!(fs::read_to_string(dir.note()).unwrap(), later);
         fs::write(dir.note(), "").unwrap();
-        assert_eq!(settle(&dir).unwrap(), None);
-        assert!(settle(&dir).is_ok());
+        assert_eq!(settle(&dir, false).unwrap(), Origin::Unchanged);
+        assert!(settle(&dir, false).is_ok());
     }
 }

@@ -17,7 +17,7 @@ use crate::logs::rotate;
 use crate::network::claim_subnet;
 use crate::node::{Node, Notice, Run};
 use crate::operator::operate;
-use crate::place::settle;
+use crate::place::{Origin, settle};
 use crate::report::PID_ANNOTATION;
 use crate::resources::Sorts;
 use crate::sets::FOLDER;
@@ -41,6 +41,8 @@ pub struct Options {
     pub launcher: Vec<PathBuf>,
     /// Documents to apply before anything is started.
     pub documents: Vec<Value>,
+    /// Whether to open a copy of a folder that still exists.
+    pub allow_copy: bool,
 }
 
 /// A running `up`. When it is dropped without [`Up::end`], the members live on.
@@ -79,20 +81,26 @@ impl Up {
             images,
             launcher,
             documents,
+            allow_copy,
         } = options;
-        let moved_from = settle(&dir)?;
+        let origin = settle(&dir, allow_copy)?;
         let subnet = claim_subnet(&dir)?;
         let (notices, received) = mpsc::unbounded_channel();
         let node = Arc::new(Node::new(dir, sorts, images, launcher, subnet, notices)?);
         for words in node.store.words() {
             node.notify(words.clone());
         }
-        if let Some(before) = moved_from {
-            node.notify(format!(
-                "{} was at {} before: it goes on where it is now",
-                node.dir.root().display(),
+        let root = node.dir.root().display();
+        match origin {
+            Origin::Unchanged => {}
+            Origin::Moved(before) => node.notify(format!(
+                "{root} was at {} before: it goes on where it is now",
                 before.display()
-            ));
+            )),
+            Origin::Restored(original) => node.notify(format!(
+                "{root} was restored from a backup of {}: members start from its data",
+                original.display()
+            )),
         }
         unlearn(&node)?;
         place(&node)?;

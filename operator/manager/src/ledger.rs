@@ -21,6 +21,12 @@ type Key = (&'static str, String);
 /// did from what is wanted otherwise by now.
 const APPLIED: &str = "quorate.dev/applied";
 
+/// The largest object that [`APPLIED`] holds in full. All annotations of an object share 256 KiB.
+const MAX_RECORD_BYTES: usize = 32 << 10;
+
+/// The field of a record that stands for the whole object.
+const DIGEST: &str = "sha256";
+
 /// What of an object's metadata changes by itself.
 const CHANGING: [&str; 3] = ["resourceVersion", "managedFields", "generation"];
 
@@ -80,11 +86,13 @@ impl Task {
         let json = to_json(object)?;
         let api = Applier::new(client, namespace, &json, object.kind(), object.name());
         let content = json.to_string();
+        let print = Sha256::digest(&content).into();
+        let record = record(&json, content, &print);
         Ok(Self {
             api,
             owner: owner.to_owned(),
-            print: Sha256::digest(&content).into(),
-            wanted: marked(json, &content),
+            print,
+            wanted: marked(json, &record),
         })
     }
 
@@ -108,11 +116,18 @@ impl Task {
         json: &Value,
         found: &Print,
     ) -> Result<bool, Failure> {
-        // Also where the mark itself was taken away or written over.
-        let Some((content, applied)) = applied(living) else {
+        let recorded = mark(living.metadata());
+        let applied = if recorded == self.wanted["metadata"]["annotations"][APPLIED].as_str() {
+            self.wanted.clone()
+        } else if recorded.is_some_and(is_digest) {
+            // There is nothing to compare with. The object is applied anyway, because it is wanted differently now.
+            return Ok(false);
+        } else if let Some((content, applied)) = applied(living) {
+            marked(to_json(&applied)?, content)
+        } else {
+            // The annotation itself was removed or overwritten.
             return Ok(true);
         };
-        let applied = marked(to_json(&applied)?, content);
         Ok(match self.api.try_out(applied, json).await? {
             Some(unedited) => print(&to_json(&unedited)?) != *found,
             None => true,
@@ -206,6 +221,20 @@ impl Ledger {
     }
 }
 
+/// The value of [`APPLIED`]: the object's JSON. For a ConfigMap or a large object it is only the owners and a digest.
+fn record(object: &Value, content: String, digest: &Print) -> String {
+    if object["kind"] != "ConfigMap" && content.len() <= MAX_RECORD_BYTES {
+        return content;
+    }
+    let digest = digest.map(|byte| format!("{byte:02x}")).concat();
+    let owners = &object["metadata"]["ownerReferences"];
+    json!({ "metadata": { "ownerReferences": owners }, DIGEST: digest }).to_string()
+}
+
+fn is_digest(record: &str) -> bool {
+    serde_json::from_str::<Value>(record).is_ok_and(|record| record[DIGEST].is_string())
+}
+
 /// The object with the mark of its content.
 fn marked(mut object: Value, content: &str) -> Value {
     object["metadata"]["annotations"][APPLIED] = json!(content);
@@ -289,6 +318,26 @@ mod tests {
         assert_eq!(print(&object), print(&later));
         later["metadata"]["labels"]["x"] = json!("2");
         assert_ne!(print(&object), print(&later));
+    }
+
+    #[test]
+    fn the_record_of_a_config_map_or_a_large_object_is_a_short_digest() {
+        let recorded = |kind: &str, data: &str| {
+            let metadata = json!({ "name": "a", "ownerReferences": [{ "uid": "r" }] });
+            let object = json!({ "kind": kind, "metadata": metadata, "data": { "file": data } });
+            let content = object.to_string();
+            record(&object, content.clone(), &Sha256::digest(content).into())
+        };
+        let large = "x".repeat(300 << 10);
+        for (kind, data) in [("ConfigMap", "rules"), ("StatefulSet", large.as_str())] {
+            let record = recorded(kind, data);
+            assert!(record.len() < 256 && is_digest(&record), "{kind}");
+            assert_ne!(record, recorded(kind, &format!("{data}!")));
+            let mut orphan = living(OBJECTS, json!([]));
+            orphan.annotations = Some([(APPLIED.to_owned(), record)].into());
+            assert!(belongs(&orphan, "r"));
+        }
+        assert!(!is_digest(&recorded("StatefulSet", "small")));
     }
 
     /// As applied for the resource `r`, with the mark by `manager`.

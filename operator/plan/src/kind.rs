@@ -23,10 +23,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::common::claim_owner::adopted_cluster_id;
 use crate::common::names::set_name;
+use crate::history;
 use crate::pool::course::Course;
 use crate::pool::{self, Census, KindNames, Pool, PoolName, revision};
-use crate::slo::{self, Alarm, Class, Slo};
+use crate::slo::{self, Alarm, Class, KindPanels, Slo};
 use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
 
 /// One kind of resource.
@@ -81,6 +83,8 @@ pub trait Kind: Send + Sync + 'static {
     }
     /// The classes of requests, as its members count them: objectives are made of these.
     fn classes() -> Vec<Class>;
+    /// The kind's own part of its dashboard.
+    fn panels() -> KindPanels;
     /// What else people should know of, beside what every kind has.
     fn alarms(valid: &Self::Valid) -> Vec<Alarm>;
     /// What to do now. Pure.
@@ -175,6 +179,11 @@ impl<K: Kind + ?Sized> Desired<K> {
         let mut pools = K::pools(valid);
         let mut status = resource.status().cloned();
         let status = status.as_mut().map(|status| &*KindStatus::common(status));
+        if let Some(status) = status {
+            for pool in &mut pools {
+                pool.basics.owner.read_status(status);
+            }
+        }
         let Some(first) = pools.first() else {
             return pools;
         };
@@ -215,7 +224,7 @@ impl<K: Kind + ?Sized> Desired<K> {
         let ready = condition(&status.conditions, ConditionType::Ready);
         if ready.is_some_and(|ready| ready.status == "True") {
             let resource = serde_json::to_value(&self.resource).unwrap_or_default();
-            status.stable_spec = Some(resource["spec"].to_string());
+            history::record(&resource["spec"], status);
         }
     }
 
@@ -232,7 +241,7 @@ impl<K: Kind + ?Sized> Desired<K> {
 
     /// What it promises, and how it is watched.
     pub fn slo(&self) -> Slo {
-        Slo::of(&self.pools, K::classes(), K::alarms(&self.valid))
+        Slo::of(&self.pools, K::classes(), K::alarms(&self.valid), K::panels)
     }
 }
 
@@ -274,7 +283,8 @@ pub trait AnyKind: Send + Sync {
     fn sets(&self, resource: &str) -> Vec<String>;
     /// What the StatefulSets of an existing resource are called; see [`Kind::names_of`].
     fn sets_of(&self, resource: &Value) -> Vec<String>;
-    /// See [`Kind::migrate`].
+    /// Records the cluster ID of adopted claims in the status, then calls [`Kind::migrate`]. The claims decide, so a lost
+    /// status loses nothing.
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>);
     /// Reads and checks a resource.
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected>;
@@ -317,6 +327,8 @@ impl fmt::Debug for dyn AnyKind {
 pub trait AnyDesired: Send + Sync {
     /// The resource's metadata.
     fn metadata(&self) -> &ObjectMeta;
+    /// The JSON merge patch of the spec that rolls back to the previous revision, if one is recorded.
+    fn undo_patch(&self) -> Option<Value>;
     /// See [`Kind::decide`].
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>>;
     /// See [`Kind::voters`].
@@ -399,6 +411,10 @@ where
     }
 
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>) {
+        let uid = resource["metadata"]["uid"].as_str().unwrap_or_default();
+        if let Some(id) = adopted_cluster_id(objects.claims.values(), uid) {
+            resource["status"]["adoptedClusterId"] = id.into();
+        }
         K::migrate(resource, objects);
     }
 
@@ -421,8 +437,10 @@ where
         let mut status = resource.status().cloned().unwrap_or_default();
         if let Some((name, uid)) = meta.name.as_deref().zip(meta.uid.as_deref()) {
             let sets = set_names::<K>(name, K::names_of(&resource)).into_iter();
+            let adopted = KindStatus::common(&mut status).adopted_cluster_id.clone();
+            let cluster_id = adopted.as_deref().unwrap_or(uid);
             let pools: Vec<_> = sets
-                .map(|set| Census::of(set, uid, observed, now))
+                .map(|set| Census::of(set, uid, cluster_id, observed, now))
                 .collect();
             K::report(&resource, &pools.iter().collect::<Vec<_>>(), &mut status);
         }
@@ -489,6 +507,10 @@ where
 impl<K: Kind> AnyDesired for Desired<K> {
     fn metadata(&self) -> &ObjectMeta {
         self.resource.meta()
+    }
+
+    fn undo_patch(&self) -> Option<Value> {
+        history::undo_patch(&serde_json::to_value(&self.resource).ok()?)
     }
 
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {

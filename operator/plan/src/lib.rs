@@ -9,6 +9,7 @@ mod defaults;
 mod digest;
 mod foreign;
 mod group;
+mod history;
 pub mod imagined;
 mod kind;
 mod object;
@@ -28,6 +29,7 @@ pub mod testing;
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
 pub use common::check::{Checked, Invalid};
+pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::overrides::forbidden_overrides;
 pub use common::owner::{
     APP, CONFIG_HASH, INSTANCE, OWNER_UID, Owner, co_owner_reference, is_pod_of, owner_reference,

@@ -251,3 +251,22 @@ fn an_upgrade_with_one_replica_states_the_write_pause() {
     let (granted, message) = upgrade(["Primary", "Replica"], |_| {});
     assert!(granted && message.contains("NOREPLICAS"), "{message}");
 }
+
+#[test]
+fn a_resource_that_adopted_a_cluster_outranks_the_layout_of_the_earlier_one() {
+    let mut desired = desired(2);
+    let created = serde_json::from_value(json!(now().to_string()));
+    desired.resource.metadata.creation_timestamp = created.unwrap();
+    let status = desired.resource.status.as_mut().unwrap();
+    status.common.adopted_cluster_id = Some(UID.into());
+    let earlier = CacheLayout {
+        generation: 70,
+        ..three()
+    };
+    let decision = Caches::decide(&desired, &observed(&desired, 6, &earlier), now());
+    let version = decision.actions.iter().find_map(|action| match action {
+        Action::Ask { request, .. } => request.body["generation"].as_u64(),
+        _ => None,
+    });
+    assert_eq!(version, Some(1_000_000_002));
+}

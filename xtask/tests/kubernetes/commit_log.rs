@@ -44,7 +44,7 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     Resident::begin(demo, ways, numbers)
 }
 
-fn a_pod_writes(cluster: &Cluster) -> Result<()> {
+pub fn a_pod_writes(cluster: &Cluster) -> Result<()> {
     // The image of kcat is ours too: that program in the place of a member's.
     load_image(&[
         "--tag",
@@ -70,7 +70,10 @@ fn a_broker_is_deleted(demo: &Resident) -> Result<()> {
         demo.resource.replace(BROKER)?;
         demo.resource.wait_ready()
     })?;
-    let cluster = &demo.resource.cluster;
+    another_pod_reads(&demo.resource.cluster)
+}
+
+pub fn another_pod_reads(cluster: &Cluster) -> Result<()> {
     cluster.apply(&kcat("reader", &["-C", "-e", "-q"]))?;
     wait("another pod reads", || {
         Ok((cluster.kubectl(&["logs", "reader"])? == "hello\n").then_some(()))

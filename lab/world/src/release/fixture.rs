@@ -97,7 +97,37 @@ impl Fixture {
     /// # Errors
     /// Names the first difference.
     pub fn verify(&self, up: &Up) -> Result<()> {
-        let expected: Value = serde_json::from_slice(&std::fs::read(self.0.join(CONTENTS))?)?;
+        self.verify_contents(up)?;
+        let expected = self.expected()?;
+        up.wait("the same objects", DEADLINE, || {
+            let mut found = objects(up)?;
+            // A later release may add Services.
+            let services = &expected["objects"]["services"];
+            if let Some(found) = found["services"].as_object_mut() {
+                found.retain(|name, _| services.get(name).is_some());
+            }
+            compare("objects", &expected["objects"], &found).map(|()| true)
+        })
+    }
+
+    /// Checks that resources that were created again serve what the release stored, from the same claims and identities.
+    ///
+    /// # Errors
+    /// Names the first difference.
+    pub fn verify_adopted(&self, up: &Up) -> Result<()> {
+        self.verify_contents(up)?;
+        let claims = "persistentvolumeclaims";
+        let expected = self.expected()?;
+        compare(claims, &expected["objects"][claims], &objects(up)?[claims])
+    }
+
+    fn expected(&self) -> Result<Value> {
+        let text = std::fs::read(self.0.join(CONTENTS))?;
+        Ok(serde_json::from_slice(&text)?)
+    }
+
+    fn verify_contents(&self, up: &Up) -> Result<()> {
+        let expected = self.expected()?;
         let resources = expected["resources"].as_object().context("resources")?;
         ensure!(!resources.is_empty(), "the fixture has no resources");
         let cases = cases::all();
@@ -110,15 +140,7 @@ impl Fixture {
                 compare(key, contents, &(case.read)(up, case)?).map(|()| true)
             })?;
         }
-        up.wait("the same objects", DEADLINE, || {
-            let mut found = objects(up)?;
-            // A later release may add Services.
-            let services = &expected["objects"]["services"];
-            if let Some(found) = found["services"].as_object_mut() {
-                found.retain(|name, _| services.get(name).is_some());
-            }
-            compare("objects", &expected["objects"], &found).map(|()| true)
-        })
+        Ok(())
     }
 }
 

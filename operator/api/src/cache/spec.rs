@@ -107,8 +107,8 @@ pub const SLO_CLASSES: Rule = (
     validation = NAME,
     scale(
         spec_replicas_path = ".spec.shards",
-        status_replicas_path = ".status.replicas",
-        label_selector_path = ".status.selector"
+        status_replicas_path = ".status.shards",
+        label_selector_path = ".status.shardSelector"
     ),
     printcolumn(name = "Mode", type_ = "string", json_path = ".spec.mode"),
     printcolumn(name = "Shards", type_ = "integer", json_path = ".spec.shards"),

@@ -13,6 +13,12 @@ pub struct CacheStatus {
     /// What every kind says.
     #[serde(flatten)]
     pub common: Status,
+    /// How many shards have a pod. The scale subresource reports this as its current replicas.
+    #[serde(default)]
+    pub shards: i32,
+    /// A label selector for one pod per shard, the primary in mode `Cluster`. The scale subresource reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard_selector: Option<String>,
     /// The group that keeps who holds what, in mode `Cluster`: written before it is formed, and never taken back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Formation>,

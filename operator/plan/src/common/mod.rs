@@ -4,6 +4,7 @@ pub(crate) mod auth;
 mod bounds;
 pub(crate) mod canonical;
 pub(crate) mod check;
+pub(crate) mod claim_owner;
 pub(crate) mod curl;
 pub(crate) mod hosts;
 pub(crate) mod memory;

@@ -6,6 +6,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference};
 use kube::core::Resource;
+use quorate_api::Status;
 use serde_json::{Value, json};
 
 use super::check::Faults;
@@ -36,6 +37,7 @@ pub struct Owner {
     name: String,
     namespace: String,
     uid: String,
+    adopted_cluster_id: Option<String>,
 }
 
 impl Owner {
@@ -61,6 +63,7 @@ impl Owner {
             name,
             namespace: meta.namespace.clone().unwrap_or_else(|| "default".into()),
             uid,
+            adopted_cluster_id: None,
         }
     }
 
@@ -84,9 +87,25 @@ impl Owner {
         &self.namespace
     }
 
-    /// The UID, by which members know their cluster.
+    /// The resource's UID.
     pub fn uid(&self) -> &str {
         &self.uid
+    }
+
+    /// The ID by which members recognize their disks and their peers.
+    pub fn cluster_id(&self) -> &str {
+        self.adopted_cluster_id().unwrap_or(&self.uid)
+    }
+
+    /// The cluster ID of the claims that it adopted, if any.
+    pub(crate) fn adopted_cluster_id(&self) -> Option<&str> {
+        self.adopted_cluster_id.as_deref()
+    }
+
+    /// Takes the adopted cluster ID from the resource's status.
+    pub(crate) fn read_status(&mut self, status: &Status) {
+        self.adopted_cluster_id
+            .clone_from(&status.adopted_cluster_id);
     }
 
     /// What selects the pods of a pool, for all time: a StatefulSet cannot change its selector.
@@ -136,6 +155,17 @@ impl Owner {
             block_owner_deletion: Some(true),
         }
     }
+}
+
+/// The version under which members store the spec's size or rules. They ignore a version below the one that they have.
+///
+/// It is `metadata.generation`. A resource that adopted data starts at generation 1 again, so it adds its creation time in
+/// milliseconds, which exceeds every version of the resources before it.
+pub(crate) fn spec_version(meta: &ObjectMeta, status: Option<&Status>) -> u64 {
+    let has_adopted = status.is_some_and(|status| status.adopted_cluster_id.is_some());
+    let created = meta.creation_timestamp.as_ref().filter(|_| has_adopted);
+    let offset = created.map_or(0, |time| time.0.as_millisecond());
+    u64::try_from(offset.saturating_add(meta.generation.unwrap_or(0))).unwrap_or(0)
 }
 
 /// What makes an object go when this resource goes, of whatever kind it is.

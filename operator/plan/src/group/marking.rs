@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::predicates::may_change;
 use super::{Group, marks};
+use crate::common::claim_owner::PEER_ADDRESS;
 use crate::pool::claims::{self, get};
 use crate::pool::{Member, Step};
 
@@ -12,9 +13,11 @@ impl<'a> Group<'a> {
     pub fn mark(&self) -> Step {
         claims::update(&self.view, |member| {
             let mut annotations = BTreeMap::new();
-            if let Some(id) = member.id().filter(|id| self.part(id).is_some()) {
+            let mut configured = self.configured().map(|(_, configured)| configured);
+            if let Some(configured) = configured.find(|it| member.id() == Some(it.id.as_str())) {
                 annotations.insert(marks::GROUP_MARK.to_owned(), self.spec.number.to_string());
-                annotations.insert(marks::INCARNATION.to_owned(), id.to_owned());
+                annotations.insert(marks::INCARNATION.to_owned(), configured.id.clone());
+                annotations.insert(PEER_ADDRESS.to_owned(), configured.address.clone());
             }
             if let Some(id) = self.has_left(member) {
                 annotations.insert(marks::LEFT.to_owned(), id.to_owned());

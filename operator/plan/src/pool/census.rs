@@ -9,11 +9,12 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::quantity;
 use quorate_wire::{GroupStatus, MemberState, MemberStatus};
 
+use crate::Observed;
+use crate::common::claim_owner::owner_of;
 use crate::common::names::ordinal;
 use crate::common::overrides::MEMBER;
 use crate::common::owner::IMAGE;
 use crate::planted::planted;
-use crate::{OWNER_UID, Observed};
 
 /// A document that is older says nothing of now.
 const FRESH: Duration = Duration::from_secs(5);
@@ -40,7 +41,7 @@ pub struct Member<'a> {
     pub ordinal: i32,
     /// Its pod.
     pub pod: Option<&'a Pod>,
-    /// Its claim, made for this very resource.
+    /// Its claim, if this resource created or adopted it.
     pub claim: Option<&'a PersistentVolumeClaim>,
     /// One that holds the data of an earlier resource, in the place of its own.
     pub foreign_claim: Option<&'a PersistentVolumeClaim>,
@@ -60,14 +61,20 @@ pub struct Census<'a> {
 }
 
 impl<'a> Census<'a> {
-    /// Takes the census of the pool whose StatefulSet has this name, of the resource with this UID.
-    pub fn of(set: String, uid: &str, observed: &'a Observed, now: Timestamp) -> Self {
+    /// Takes the census of the pool whose StatefulSet has this name, of the resource with this UID and cluster ID.
+    pub fn of(
+        set: String,
+        uid: &str,
+        cluster_id: &str,
+        observed: &'a Observed,
+        now: Timestamp,
+    ) -> Self {
         let mut members: BTreeMap<i32, Member<'a>> = BTreeMap::new();
         for (pod_name, pod) in &observed.pods {
             if let Some(ordinal) = ordinal(&set, pod_name) {
                 let member = members.entry(ordinal).or_default();
                 member.pod = Some(pod);
-                match fresh(uid, observed, pod_name, pod, now) {
+                match fresh(cluster_id, observed, pod_name, pod, now) {
                     Ok(status) => member.status = Some(status),
                     Err(why) => member.silence = Some(why),
                 }
@@ -77,9 +84,7 @@ impl<'a> Census<'a> {
         for (claim_name, claim) in &observed.claims {
             if let Some(ordinal) = ordinal(&prefix, claim_name) {
                 let member = members.entry(ordinal).or_default();
-                let labels = claim.metadata.labels.as_ref();
-                let owner = labels.and_then(|labels| labels.get(OWNER_UID));
-                if owner.is_some_and(|owner| owner == uid) {
+                if owner_of(claim) == Some(uid) {
                     member.claim = Some(claim);
                 } else {
                     member.foreign_claim = Some(claim);
@@ -240,7 +245,7 @@ pub(super) fn is_ready(pod: &Pod) -> bool {
 }
 
 fn fresh<'a>(
-    uid: &str,
+    cluster_id: &str,
     observed: &'a Observed,
     name: &str,
     pod: &Pod,
@@ -257,7 +262,7 @@ fn fresh<'a>(
     if now.duration_since(answer.at).unsigned_abs() > FRESH {
         return Err("its last answer is too old");
     }
-    if status.cluster != uid {
+    if status.cluster != cluster_id {
         return Err("it belongs to another cluster");
     }
     Ok(status)

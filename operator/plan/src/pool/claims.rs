@@ -10,20 +10,24 @@ use super::crew::Crew;
 use super::step::{Reason, Step};
 use super::view::View;
 use crate::Action;
+use crate::common::claim_owner::{CLUSTER_ID, annotation};
 
 /// What a mark on a member's claim says.
 pub fn get<'a>(member: &Member<'a>, mark: &str) -> Option<&'a str> {
-    let annotations = member.claim?.metadata.annotations.as_ref()?;
-    annotations.get(mark).map(String::as_str)
+    annotation(member.claim?, mark)
 }
 
 /// Sets marks on a claim and has it go with the resource or stay, as is specified; none if all is so already.
 pub fn mark(
     view: &View<'_>,
     claim: &PersistentVolumeClaim,
-    annotations: BTreeMap<String, String>,
+    mut annotations: BTreeMap<String, String>,
 ) -> Option<Action> {
     let storage = view.pool.storage.as_ref()?;
+    if let Some(id) = view.pool.owner.adopted_cluster_id() {
+        let entry = annotations.entry(CLUSTER_ID.to_owned());
+        entry.or_insert_with(|| id.to_owned());
+    }
     let owned = storage.retention.when_deleted == RetentionPolicy::Delete;
     let old = claim.metadata.annotations.as_ref();
     let is_there =

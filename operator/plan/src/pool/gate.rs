@@ -1,5 +1,6 @@
 //! What comes before every phase: whether anything may be decided at all.
 
+use super::adoption;
 use super::crew::Crew;
 use super::pace;
 use super::predicates::may_work;
@@ -42,6 +43,12 @@ pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> S
             _ => Reason::WAITING,
         };
         return only(Step::attempt(reason, Err(refused), "", None), false);
+    }
+    if let Some(step) = views().find_map(adoption::adopt) {
+        return only(step, false);
+    }
+    if let Some(step) = views().filter_map(adoption::start).reduce(Step::and) {
+        return only(step, true);
     }
     if views().any(|view| view.lacks_set()) {
         let step = Step::waits(

@@ -1,6 +1,7 @@
 //! A pool: the members that one StatefulSet runs. Whatever the kind, they are counted, rolled, repaired, grown and reported
 //! here; what a member may be lost for, its [`Crew`] says.
 
+mod adoption;
 mod analysis;
 pub(crate) mod build;
 mod census;

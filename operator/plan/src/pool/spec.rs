@@ -9,6 +9,7 @@ use quorate_api::{Release, Resources, Storage, quantity};
 
 use super::course::Course;
 use crate::common::check::{Checked, Faults};
+use crate::common::claim_owner::ADOPT_CLAIMS;
 use crate::common::hosts::pod_host;
 use crate::common::names::{KindNames, PoolName, Port};
 use crate::common::overrides::Overrides;
@@ -39,6 +40,8 @@ pub struct Basics {
     pub(crate) overrides: Overrides,
     /// Whether members are restarted whatever they say that it interrupts.
     pub heedless: bool,
+    /// Whether the resource may adopt the claims of an earlier one.
+    pub(crate) adopts_claims: bool,
 }
 
 /// Annotation of a resource: `true` restarts its members whatever they say that it interrupts. What the others of a group
@@ -73,6 +76,12 @@ impl Basics {
     ) -> Self {
         let annotations = meta.annotations.as_ref();
         let heedless = annotations.and_then(|annotations| annotations.get(IGNORE_BLOCKERS));
+        let adopt = annotations.and_then(|annotations| annotations.get(ADOPT_CLAIMS));
+        let adopts_claims = adopt.map_or(Ok(false), |value| value.parse::<bool>());
+        if adopts_claims.is_err() {
+            let field = format!("metadata.annotations.{ADOPT_CLAIMS}");
+            faults.add(field, "must be \"true\" or \"false\"");
+        }
         faults.annotations("spec.service.annotations", &given.service.annotations);
         Basics {
             owner: Owner::checked::<K>(names, meta, faults),
@@ -97,6 +106,7 @@ impl Basics {
             pods: pods::checked(given.pods, faults),
             overrides: Overrides::checked(given.pod_overrides, given.tls.is_some(), names, faults),
             heedless: heedless.is_some_and(|heedless| heedless == "true"),
+            adopts_claims: adopts_claims.unwrap_or(false),
         }
     }
 }
@@ -218,6 +228,7 @@ impl Pool {
                 rollout: own.rollout,
                 paused: own.paused,
                 heedless: own.heedless,
+                adopts_claims: own.adopts_claims,
                 ..before.basics
             },
             program: Program {

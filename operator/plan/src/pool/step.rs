@@ -21,6 +21,7 @@ macro_rules! reasons {
 reasons! {
     AS_SPECIFIED = "AsSpecified",
     FORMING = "Forming",
+    ADOPTING = "Adopting",
     REPAIRING = "Repairing",
     JOINING = "Joining",
     UPGRADING = "Upgrading",
@@ -44,6 +45,7 @@ reasons! {
     SPREAD_VIOLATED = "SpreadViolated",
     POD_DENIED = "PodDenied",
     CLAIM_UNBOUND = "ClaimUnbound",
+    VOLUME_EXPANSION_FAILED = "VolumeExpansionFailed",
     FOREIGN_CLAIM = "ForeignClaim",
     UPGRADE_STOPPED = "UpgradeStopped",
     OTHER_VERSION = "OtherVersion",

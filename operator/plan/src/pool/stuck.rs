@@ -2,15 +2,28 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::ContainerStateTerminated;
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodCondition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::census::Member;
 use super::step::{Reason, Told};
 use super::view::View;
+use crate::common::claim_owner::annotation;
 
-/// Volumes are made and pods are placed in less; until then nothing is wrong.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long a pod may be unschedulable before that is reported.
+const SCHEDULING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long Kubernetes may take to hand a claim to a provisioner. It never does if the storage class is missing.
+const PROVISIONER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a provisioner may take to create a volume. Cloud disks often take a minute.
+const PROVISIONING_TIMEOUT: Duration = Duration::from_mins(2);
+
+/// Annotation of a claim: the provisioner that Kubernetes asked for its volume.
+const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
+
+/// Part of the scheduler's message for a pod that waits for a volume. It outlasts the binding until the scheduler retries.
+const WAITS_FOR_VOLUME: &str = "unbound immediate PersistentVolumeClaims";
 
 /// Of a line that a container wrote, in characters.
 const LONGEST: usize = 500;
@@ -99,24 +112,52 @@ fn last_words(ended: &ContainerStateTerminated) -> Option<&str> {
     last.get(..end)
 }
 
-fn unschedulable<'a>(view: &View<'_>, member: &Member<'a>) -> Option<&'a str> {
+/// The scheduler's condition on a pod that it cannot place.
+fn scheduling_failure<'a>(member: &Member<'a>) -> Option<&'a PodCondition> {
     let status = member.pod?.status.as_ref()?;
     let mut conditions = status.conditions.iter().flatten();
-    let condition = conditions.find(|condition| {
+    conditions.find(|condition| {
         condition.type_ == "PodScheduled"
             && condition.status == "False"
             && condition.reason.as_deref() == Some("Unschedulable")
-    })?;
-    lasts(view, condition.last_transition_time.as_ref()).then_some(())?;
-    Some(condition.message.as_deref().unwrap_or("see its events"))
+    })
+}
+
+fn waits_for_volume(failure: &PodCondition) -> bool {
+    let message = failure.message.as_deref();
+    message.is_some_and(|message| message.contains(WAITS_FOR_VOLUME))
+}
+
+fn unschedulable<'a>(view: &View<'_>, member: &Member<'a>) -> Option<&'a str> {
+    let failure = scheduling_failure(member)?;
+    let timeout = match waits_for_volume(failure) {
+        true => PROVISIONING_TIMEOUT,
+        false => SCHEDULING_TIMEOUT,
+    };
+    lasts(view, failure.last_transition_time.as_ref(), timeout)
+        .then(|| failure.message.as_deref().unwrap_or("see its events"))
 }
 
 fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<Told> {
-    let claim = member.claim.filter(|_| member.pod.is_some())?;
-    let phase = claim.status.as_ref()?.phase.as_deref();
-    let metadata = &claim.metadata;
-    let stays = phase == Some("Pending") && lasts(view, metadata.creation_timestamp.as_ref());
-    let name = metadata.name.as_deref().filter(|_| stays)?;
+    let (claim, pod) = member.claim.zip(member.pod)?;
+    let timeout = match (annotation(claim, PROVISIONER), scheduling_failure(member)) {
+        (None, Some(failure)) if waits_for_volume(failure) => PROVISIONER_TIMEOUT,
+        // With `WaitForFirstConsumer` the claim waits for the pod's node, so the pod is the cause.
+        (None, Some(_)) => return None,
+        _ => PROVISIONING_TIMEOUT,
+    };
+    // Provisioning may begin only when the scheduler has seen the pod.
+    let conditions = pod
+        .status
+        .iter()
+        .flat_map(|it| it.conditions.iter().flatten());
+    let scheduled = conditions.filter(|condition| condition.type_ == "PodScheduled");
+    let scheduled = scheduled.map(|condition| &condition.last_transition_time);
+    let created = [&claim.metadata, &pod.metadata].map(|it| &it.creation_timestamp);
+    let since = scheduled.chain(created).flatten().max();
+    let is_pending = claim.status.as_ref()?.phase.as_deref() == Some("Pending");
+    let name = claim.metadata.name.as_deref();
+    let name = name.filter(|_| is_pending && lasts(view, since, timeout))?;
     let spec = claim.spec.as_ref();
     let class = spec.and_then(|spec| spec.storage_class_name.as_deref());
     let class = class.map_or("no storage class".to_owned(), |class| {
@@ -128,9 +169,10 @@ fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<Told> {
     Some((Reason::CLAIM_UNBOUND, words))
 }
 
-fn lasts(view: &View<'_>, since: Option<&Time>) -> bool {
+/// Whether `timeout` has passed since a time. An unknown time counts as long ago.
+pub(super) fn lasts(view: &View<'_>, since: Option<&Time>, timeout: Duration) -> bool {
     since.is_none_or(|since| {
         let lasted = view.now.duration_since(since.0);
-        !lasted.is_negative() && lasted.unsigned_abs() >= PATIENCE
+        !lasted.is_negative() && lasted.unsigned_abs() >= timeout
     })
 }

@@ -86,7 +86,13 @@ impl<'a> View<'a> {
             shown: &observed.shown,
             argo: &observed.argo,
             set,
-            census: Census::of(pool.set.clone(), uid, observed, now),
+            census: Census::of(
+                pool.set.clone(),
+                uid,
+                pool.owner.cluster_id(),
+                observed,
+                now,
+            ),
             publishes: false,
         };
         view.publishes = set.is_some_and(|set| !carries(set, &view));

@@ -2,17 +2,23 @@
 //! everything else waits for. Then the StatefulSet, whose claim template is immutable: it is taken away without its pods
 //! and made anew around them, so that members that come later begin at the new size.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use quorate_api::quantity;
+use quorate_api::{ConditionType, condition, quantity};
 
 use super::census::{Member, requested};
 use super::crew::Crew;
 use super::predicates::may_renew;
-use super::step::{Reason, Step};
+use super::step::{Reason, Step, Told};
+use super::stuck::lasts;
 use super::view::View;
 use crate::Action;
 use crate::planted::planted;
+
+/// How long an expansion may run without an error or a result before it is reported.
+const EXPANSION_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The StatefulSet was taken away from its pods by this operator or one before it, which must come back to the end:
 /// without a StatefulSet no pod comes back that dies.
@@ -85,6 +91,63 @@ pub fn renew(crew: &dyn Crew<'_>, before: &Step) -> Step {
         );
     }
     Step::attempt(Reason::GROWING, allowed, words, acts)
+}
+
+/// The first volume whose expansion failed or timed out. Kubernetes keeps retrying, so the failure may clear by itself.
+pub fn expansion_failure(view: &View<'_>) -> Option<Told> {
+    let wanted = wanted(view)?;
+    claims(view).find_map(|(pod, claim)| {
+        let is_expanding = !is_less(requested(claim), wanted) && is_less(capacity(claim), wanted);
+        let cause = is_expanding.then(|| expansion_error(view, &pod, claim))??;
+        let name = claim.metadata.name.as_deref()?;
+        let message = format!("the claim {name} was not expanded to {}: {cause}", wanted.0);
+        Some((Reason::VOLUME_EXPANSION_FAILED, message))
+    })
+}
+
+/// Why an expansion that was requested does not finish, and the next step.
+fn expansion_error(view: &View<'_>, pod: &str, claim: &PersistentVolumeClaim) -> Option<String> {
+    let status = claim.status.as_ref()?;
+    let find = |types: &[&str]| {
+        let mut conditions = status.conditions.iter().flatten();
+        conditions.find(|it| it.status == "True" && types.contains(&it.type_.as_str()))
+    };
+    let error = find(&["ControllerResizeError", "NodeResizeError"]);
+    let error = error.map(|error| error.message.as_ref().unwrap_or(&error.type_));
+    // Kubernetes renamed `...Failed` to `...Infeasible` in 1.31.
+    let states = status.allocated_resource_statuses.as_ref();
+    let state = states.and_then(|states| states.get("storage"));
+    let state = state.filter(|it| it.ends_with("Infeasible") || it.ends_with("Failed"));
+    if let Some(error) = error.or(state) {
+        return Some(format!(
+            "{error}. Check the claim's events and the storage provider's limits"
+        ));
+    }
+    let minutes = EXPANSION_TIMEOUT.as_secs() / 60;
+    if let Some(pending) = find(&["FileSystemResizePending"]) {
+        let is_late = lasts(
+            view,
+            pending.last_transition_time.as_ref(),
+            EXPANSION_TIMEOUT,
+        );
+        return is_late.then(|| {
+            format!("the driver resizes the file system only at a restart. Delete the pod {pod}")
+        });
+    }
+    let since = match find(&["Resizing"]) {
+        Some(resizing) => resizing.last_transition_time.as_ref(),
+        // No resizer has picked the claim up, so only our own status knows when the wait began.
+        None => {
+            let progressing = condition(&view.old?.conditions, ConditionType::Progressing);
+            let growing = progressing.filter(|it| it.reason == Reason::GROWING.0)?;
+            Some(&growing.last_transition_time)
+        }
+    };
+    lasts(view, since, EXPANSION_TIMEOUT).then(|| {
+        format!(
+            "no result after {minutes} minutes. Check the claim's events, and that the driver's resizer runs"
+        )
+    })
 }
 
 /// A StatefulSet that was made anew around the pods owns them: what deletes it deletes them, as ever.

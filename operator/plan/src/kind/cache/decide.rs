@@ -5,7 +5,7 @@ use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus};
 use quorate_wire::cache::CacheMemberStatus;
 
 use super::shape::{Caches, GROUP};
-use super::{restarts, shares};
+use super::{restarts, scale, shares};
 use crate::group;
 use crate::pool::{self, Census, Member};
 use crate::{Decision, Desired, Observed};
@@ -42,6 +42,7 @@ pub(super) fn report(resource: &Cache, pools: &[&Census<'_>], status: &mut Cache
         there.map(|member| of_member(pool, member))
     });
     status.members = members.collect();
+    scale::report(resource.spec.mode, status);
 }
 
 fn of_member(census: &Census<'_>, member: &Member<'_>) -> CacheMember {

@@ -1,10 +1,12 @@
 //! Cache: members that keep keys in memory, each by itself or as one cluster.
 
 mod config;
+mod dashboard;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
 mod restarts;
+mod scale;
 mod shape;
 mod shares;
 mod try_next;
@@ -19,7 +21,7 @@ use serde_json::Value;
 use crate::common::auth::with_password;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
-use crate::slo::{Alarm, Class, Histogram, Series, Severity, When};
+use crate::slo::{Alarm, Class, Histogram, KindPanels, Series, Severity, When};
 use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
 
 pub use shape::{Caches, POOL};
@@ -100,6 +102,10 @@ impl Kind for Caches {
         }]
     }
 
+    fn panels() -> KindPanels {
+        dashboard::panels()
+    }
+
     fn alarms(valid: &ValidCache) -> Vec<Alarm> {
         let refused = Alarm {
             name: "QuorateClientsRefused",
@@ -109,11 +115,11 @@ impl Kind for Caches {
             when: When::Counts,
             minutes: 5,
             summary: format!(
-                "{{{{ $labels.pod }}}} refuses clients: it has all {} connections that it may have",
+                "{{{{ $labels.pod }}}} is rejecting connections because it has reached limits.maxClients ({})",
                 valid.limits.max_clients
             ),
         };
-        let no_leader = || group::no_leader("primaries lose their leases, and no key is served");
+        let no_leader = || group::no_leader("Primaries lose their leases and stop serving keys");
         let is_cluster = valid.mode == CacheMode::Cluster;
         [refused]
             .into_iter()

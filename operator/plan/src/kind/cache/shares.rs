@@ -8,15 +8,16 @@ use serde_json::Value;
 
 use super::shape::GROUP;
 use crate::Action;
+use crate::common::owner::spec_version;
 use crate::group::{Group, Lead};
 use crate::pool::{Census, Crew, Pool, Reason, Step, View};
 
 /// What a resource's cluster is to be told.
 fn wanted(resource: &Cache) -> ShareOut {
     let count = |number: i32| u32::try_from(number).unwrap_or(0);
-    let generation = resource.metadata.generation.unwrap_or(0);
+    let status = resource.status.as_ref().map(|status| &status.common);
     ShareOut {
-        generation: u64::try_from(generation).unwrap_or(0),
+        generation: spec_version(&resource.metadata, status),
         shards: count(resource.spec.shards),
         replicas: count(resource.spec.replicas),
     }

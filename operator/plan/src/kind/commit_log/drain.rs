@@ -8,14 +8,15 @@ use serde_json::Value;
 
 use super::shape::GROUP;
 use crate::Action;
+use crate::common::owner::spec_version;
 use crate::group::{Group, Lead};
 use crate::pool::{Census, Crew, Pool, Reason, Step, View};
 
 /// What a resource's cluster is to be told.
 fn wanted(resource: &CommitLog) -> Resize {
-    let generation = resource.metadata.generation.unwrap_or(0);
+    let status = resource.status.as_ref().map(|status| &status.common);
     Resize {
-        generation: u64::try_from(generation).unwrap_or(0),
+        generation: spec_version(&resource.metadata, status),
         brokers: u32::try_from(resource.spec.brokers).unwrap_or(0),
     }
 }

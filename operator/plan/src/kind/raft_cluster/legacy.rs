@@ -9,9 +9,10 @@ use quorate_api::RaftCluster;
 use serde_json::{Value, json};
 
 use super::shape::{NAMES, POOL};
+use crate::common::claim_owner::{annotation, owner_of};
 use crate::common::names::{CLIENT, PEERS, ordinal, set_name};
 use crate::pool::{KindNames, Reason, Step, VOLUME};
-use crate::{Action, GROUP_MARK, OWNER_UID, Observed, StoredObjects};
+use crate::{Action, GROUP_MARK, Observed, StoredObjects};
 
 const LEGACY_NAMES: KindNames = KindNames { tag: "", ..NAMES };
 
@@ -38,7 +39,9 @@ pub(super) fn detect(resource: &mut Value, objects: StoredObjects<'_>) {
     let untagged = set_name(name, LEGACY_NAMES, POOL);
     let has_untagged = objects.stateful_sets.contains_key(&untagged)
         || claims_of(objects, &untagged, uid).next().is_some();
-    if has_untagged && !has_tagged_group(objects, name, uid) || has_only_retained(objects, name) {
+    if has_untagged && !has_tagged_group(objects, name, uid)
+        || has_only_retained(objects, name, uid)
+    {
         resource["status"]["legacyNames"] = json!(true);
     }
 }
@@ -80,14 +83,19 @@ pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> 
     Step::acts(pods.chain(claims))
 }
 
-/// Whether all that exists are untagged claims, as a deleted legacy cluster of this name leaves them. With legacy names the
-/// new resource reports them as `ForeignClaim`; with tagged names it would start empty beside them and say nothing.
-fn has_only_retained(objects: StoredObjects<'_>, name: &str) -> bool {
+/// Whether the only data is in untagged claims, as a deleted legacy cluster of this name leaves them, perhaps beside its empty
+/// duplicates. With legacy names the new resource reports or adopts them; with tagged names it would start empty beside them.
+fn has_only_retained(objects: StoredObjects<'_>, name: &str, uid: &str) -> bool {
     let prefix = format!("{VOLUME}-{}", set_name(name, LEGACY_NAMES, POOL));
-    let is_untagged = |claim: &String| ordinal(&prefix, claim).is_some();
+    let claims = objects.claims.iter();
+    let (untagged, tagged): (Vec<_>, Vec<_>) =
+        claims.partition(|(name, _)| ordinal(&prefix, name).is_some());
+    let is_duplicate = |claim: &PersistentVolumeClaim| {
+        owner_of(claim) != Some(uid) && annotation(claim, GROUP_MARK).is_none()
+    };
     objects.stateful_sets.is_empty()
-        && !objects.claims.is_empty()
-        && objects.claims.keys().all(is_untagged)
+        && !untagged.is_empty()
+        && tagged.into_iter().all(|(_, claim)| is_duplicate(claim))
 }
 
 /// Whether a member with a tagged name founded or joined the group: then the data is there.
@@ -98,7 +106,7 @@ fn has_tagged_group(objects: StoredObjects<'_>, name: &str, uid: &str) -> bool {
     })
 }
 
-/// The claims that a StatefulSet of this name created for the resource with this UID.
+/// The claims of a StatefulSet of this name that the resource with this UID owns.
 fn claims_of<'a>(
     objects: StoredObjects<'a>,
     set: &str,
@@ -106,8 +114,7 @@ fn claims_of<'a>(
 ) -> impl Iterator<Item = &'a PersistentVolumeClaim> + use<'a> {
     let prefix = format!("{VOLUME}-{set}");
     objects.claims.iter().filter_map(move |(name, claim)| {
-        let owner = claim.metadata.labels.as_ref()?.get(OWNER_UID)?;
-        (owner == uid && ordinal(&prefix, name).is_some()).then_some(claim)
+        (owner_of(claim)? == uid && ordinal(&prefix, name).is_some()).then_some(claim)
     })
 }
 
@@ -124,6 +131,7 @@ fn not_deleted(metadata: &ObjectMeta) -> Option<(String, String)> {
 mod tests {
     use super::super::RaftClusters;
     use super::*;
+    use crate::OWNER_UID;
     use crate::{Desired, Env, Stage};
 
     const UID: &str = "resource";
@@ -173,6 +181,8 @@ mod tests {
             (&[], &[(old, "a deleted resource", true)], true),
             (&["demo-rcl"], &[(old, "a deleted resource", true)], false),
             (&[], &[(old, "deleted", true), (new, UID, false)], false),
+            (&[], &[(old, "gone", true), (new, "gone", false)], true),
+            (&[], &[(old, "gone", true), (new, "gone", true)], false),
             (&["demo-rcl"], &[(old, UID, true), (new, UID, false)], true),
             (&["demo"], &[(old, UID, false), (new, UID, true)], false),
         ] {

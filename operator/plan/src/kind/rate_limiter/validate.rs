@@ -7,6 +7,7 @@ use quorate_wire::rate_limiter as wire;
 use super::shape::NAMES;
 use crate::common::check::{Checked, Faults};
 use crate::common::memory::{MIB, with_memory};
+use crate::common::owner::spec_version;
 use crate::common::rules::Rules;
 use crate::pool::{Basics, Given};
 use crate::{Env, Invalid};
@@ -64,11 +65,12 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
         pod_overrides: spec.pod_overrides.as_ref(),
     };
     let (names, meta) = (NAMES, resource.meta());
+    let status = resource.status.as_ref().map(|status| &status.common);
     let valid = ValidRateLimiter {
         basics: Basics::checked::<RateLimiter>(names, meta, &given, env, &mut faults),
         mode: spec.mode,
         replicas: spec.replicas,
-        generation: meta.generation.unwrap_or(0).unsigned_abs(),
+        generation: spec_version(meta, status),
         rules: Checked::new(rules),
         response_headers: spec.response_headers,
         auth: spec.auth.clone(),

@@ -47,7 +47,7 @@ fn yaml(pool: &Pool) -> String {
     };
     format!(
         "cluster: \"{}\"\n{}drainTimeoutMs: {}\nlogFormat: {format}\nlogFilter: \"{}\"\n",
-        pool.owner.uid(),
+        pool.owner.cluster_id(),
         pool.program.config,
         drain_timeout_ms(pool),
         pool.logging.filter

@@ -1,6 +1,7 @@
 //! Situations, each with the one step that follows.
 #![allow(clippy::unwrap_used)]
 
+mod adoption;
 mod budgets;
 mod founding;
 mod runs;

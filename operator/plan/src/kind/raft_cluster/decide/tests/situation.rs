@@ -72,6 +72,8 @@ impl Situation {
             status.state = MemberState::Running;
             status.ready = true;
             status.groups = vec![group.clone()];
+            let address = formed.address(&pod_name(ordinal));
+            formed.annotate(ordinal, "quorate.dev/peer-address", &address);
             formed.annotate(ordinal, GROUP_MARK, "1");
             formed.annotate(ordinal, INCARNATION, &format!("id-{ordinal}"));
         }
@@ -88,6 +90,21 @@ impl Situation {
             "lastTransitionTime": since,
         });
         pod.status = serde_json::from_value(json!({ "conditions": [condition] })).unwrap();
+    }
+
+    /// The scheduler has waited for a pod's volume for so many seconds. `provisioner` is the one that was asked for it.
+    pub fn wait_for_volume(&mut self, ordinal: i32, seconds: i64, provisioner: Option<&str>) {
+        let since = now().as_second() - seconds;
+        self.pod_condition(ordinal, "PodScheduled", "Unschedulable", since);
+        let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
+        let conditions = pod.status.as_mut().unwrap().conditions.as_mut().unwrap();
+        conditions[0].message = Some(
+            "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.".into(),
+        );
+        self.unbind(ordinal);
+        if let Some(name) = provisioner {
+            self.annotate(ordinal, "volume.kubernetes.io/storage-provisioner", name);
+        }
     }
 
     /// No volume was found for a claim.
@@ -499,7 +516,7 @@ impl Situation {
         }
     }
 
-    fn desired(&self) -> Desired<RaftClusters> {
+    pub fn desired(&self) -> Desired<RaftClusters> {
         let mut resource = self.resource.clone();
         let spec = resource["spec"].as_object_mut().unwrap();
         spec.retain(|_, value| !value.is_null());

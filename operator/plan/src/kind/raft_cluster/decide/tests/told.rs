@@ -149,7 +149,7 @@ fn what_keeps_a_pod_from_running_is_told_in_words() {
     assert_eq!(degraded(&a_moment_ago), "Healthy");
 
     let mut unbound = unschedulable;
-    unbound.unbind(1);
+    unbound.wait_for_volume(1, 6000, None);
     assert_eq!(
         degraded(&unbound),
         "ClaimUnbound",
@@ -192,7 +192,7 @@ fn every_claim_in_the_way_is_named_at_once() {
     new.make_foreign_claim(2);
     let words = new.words("Degraded");
     assert!(
-        words.contains("data-demo-rcl-1, data-demo-rcl-2: delete these claims"),
+        words.contains("data-demo-rcl-1, data-demo-rcl-2. To adopt it"),
         "{words}"
     );
     // Pods come one at a time, and the way is looked at as a whole.

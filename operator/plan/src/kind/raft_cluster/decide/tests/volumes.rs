@@ -1,6 +1,7 @@
 //! Volumes that grow.
 
-use serde_json::json;
+use jiff::Timestamp;
+use serde_json::{Value, json};
 
 use super::situation::Situation;
 use crate::Refusal;
@@ -109,4 +110,100 @@ fn what_is_decided_otherwise_is_done_first() {
     unmarked.resource["spec"]["storage"]["retention"] = json!({ "whenDeleted": "Delete" });
     let marks = "mark data-demo-rcl-0, mark data-demo-rcl-1, mark data-demo-rcl-2";
     assert_eq!(unmarked.step(), format!("{STEADY}, {marks}"));
+}
+
+/// Member 1 has requested 20Gi and still has 10Gi. `status` is added to its claim's.
+fn expanding(mut status: Value) -> Situation {
+    let mut situation = grown();
+    status["phase"] = json!("Bound");
+    status["capacity"] = json!({ "storage": "10Gi" });
+    let claim = situation.observed.claims.get_mut("data-demo-rcl-1");
+    claim.unwrap().status = serde_json::from_value(status).unwrap();
+    situation
+}
+
+fn ago(seconds: i64) -> String {
+    let time = Timestamp::from_second(1_000_000 - seconds);
+    time.unwrap().to_string()
+}
+
+#[test]
+fn a_failed_expansion_is_reported_with_its_cause() {
+    let condition = |kind: &str, seconds| {
+        let since = ago(seconds);
+        json!({ "conditions": [{ "type": kind, "status": "True", "message": "quota exceeded", "lastTransitionTime": since }] })
+    };
+    let state = |state: &str| json!({ "allocatedResourceStatuses": { "storage": state } });
+    for (status, cause) in [
+        (condition("ControllerResizeError", 1), "quota exceeded"),
+        (condition("NodeResizeError", 1), "quota exceeded"),
+        (state("ControllerResizeInfeasible"), "ResizeInfeasible"),
+        (state("NodeResizeFailed"), "NodeResizeFailed"),
+        (condition("Resizing", 601), "no result after 10 minutes"),
+        (
+            condition("FileSystemResizePending", 601),
+            "Delete the pod demo-rcl-1",
+        ),
+    ] {
+        let failed = expanding(status);
+        for (kind, holds) in [("Degraded", "True"), ("Ready", "False")] {
+            let expected = (holds.into(), "VolumeExpansionFailed".into());
+            assert_eq!(failed.condition(kind), expected, "{cause}");
+        }
+        let message = failed.words("Degraded");
+        assert!(
+            message.contains("data-demo-rcl-1") && message.contains(cause),
+            "{message}"
+        );
+    }
+    for status in [
+        condition("Resizing", 599),
+        condition("FileSystemResizePending", 599),
+        state("ControllerResizeInProgress"),
+    ] {
+        assert_eq!(expanding(status).condition("Ready").1, "Growing");
+    }
+}
+
+#[test]
+fn an_expansion_that_no_resizer_picks_up_times_out() {
+    let mut ignored = expanding(json!({}));
+    ignored.write_status();
+    assert_eq!(ignored.condition("Ready").1, "Growing");
+    let conditions = ignored.resource["status"]["conditions"].as_array_mut();
+    for condition in conditions.unwrap() {
+        condition["lastTransitionTime"] = json!(ago(601));
+    }
+    for _ in 0..2 {
+        assert_eq!(ignored.condition("Ready").1, "VolumeExpansionFailed");
+        ignored.write_status();
+    }
+    ignored.size(1, "20Gi", "20Gi");
+    assert_eq!(ignored.condition("Degraded").1, "Healthy");
+}
+
+#[test]
+fn a_normal_start_does_not_report_an_unbound_claim() {
+    let starting = |seconds, provisioner| {
+        let mut starting = Situation::nothing();
+        starting.make_pods(3);
+        starting.silence(1);
+        starting.wait_for_volume(1, seconds, provisioner);
+        starting
+    };
+    let reason = |situation: &Situation| situation.condition("Degraded").1;
+    let driver = Some("disk.csi.example.com");
+    assert_eq!(reason(&starting(90, driver)), "Healthy");
+    assert_eq!(reason(&starting(121, driver)), "ClaimUnbound");
+    assert_eq!(reason(&starting(6, None)), "Healthy");
+    assert_eq!(reason(&starting(11, None)), "ClaimUnbound", "no such class");
+
+    let mut just_bound = starting(90, driver);
+    just_bound.size(1, "10Gi", "10Gi");
+    assert_eq!(reason(&just_bound), "Healthy");
+
+    // With `WaitForFirstConsumer`, a pod that fits on no node keeps its claim pending.
+    let mut too_large = starting(600, None);
+    too_large.pod_condition(1, "PodScheduled", "Unschedulable", 999_400);
+    assert_eq!(reason(&too_large), "PodUnschedulable");
 }

@@ -1,0 +1,77 @@
+//! The status half of the scale subresource. Its spec counts shards, so the status counts shards too, and the selector
+//! matches one pod per shard: an autoscaler multiplies its usage ratio by the number of selected pods.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use quorate_api::{CacheMember, CacheMode, CacheStatus};
+
+/// The label that the StatefulSet controller puts on every pod. Selecting by it needs no change to any pod.
+const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
+
+/// Sets `shards` and `shardSelector` from `members`. Without a shard there is no selector, and an autoscaler does nothing.
+pub(super) fn report(mode: CacheMode, status: &mut CacheStatus) {
+    let pods: Vec<&str> = match mode {
+        CacheMode::Standalone => status.members.iter().map(|it| it.name.as_str()).collect(),
+        CacheMode::Cluster => one_per_shard(&status.members),
+    };
+    status.shards = i32::try_from(pods.len()).unwrap_or(i32::MAX);
+    status.shard_selector =
+        (!pods.is_empty()).then(|| format!("{POD_NAME} in ({})", pods.join(",")));
+}
+
+/// Each shard's primary, which carries its load. During a failover a replica takes its place.
+fn one_per_shard(members: &[CacheMember]) -> Vec<&str> {
+    let mut shards: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for member in members {
+        let role = member.role.as_deref();
+        if let Some((role, shard)) = role.and_then(|role| role.split_once(" of ")) {
+            let rank = Reverse((member.ready, role == "Primary"));
+            let holders = shards.entry(shard).or_default();
+            holders.push((rank, member.name.as_str()));
+        }
+    }
+    let best = shards.into_values().filter_map(|it| it.into_iter().min());
+    best.map(|(_, pod)| pod).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The count and the selector for pods `c-0`, `c-1`, ... with these roles. An empty role is a silent member.
+    fn scale(mode: CacheMode, roles: &[&str]) -> (i32, Option<String>) {
+        let members = roles.iter().enumerate().map(|(ordinal, role)| CacheMember {
+            name: format!("c-{ordinal}"),
+            role: (!role.is_empty()).then(|| (*role).to_owned()),
+            ready: !role.is_empty(),
+            ..CacheMember::default()
+        });
+        let mut status = CacheStatus {
+            members: members.collect(),
+            ..CacheStatus::default()
+        };
+        report(mode, &mut status);
+        (status.shards, status.shard_selector)
+    }
+
+    #[test]
+    fn the_scale_status_counts_shards_and_selects_one_pod_of_each() {
+        let selects = |pods: &str| Some(format!("statefulset.kubernetes.io/pod-name in ({pods})"));
+        let mut roles = [
+            "Replica of 0",
+            "Primary of 1",
+            "Primary of 0",
+            "Replica of 1",
+            "Idle",
+        ];
+        assert_eq!(scale(CacheMode::Cluster, &roles), (2, selects("c-2,c-1")));
+        roles[2] = "";
+        assert_eq!(scale(CacheMode::Cluster, &roles), (2, selects("c-0,c-1")));
+        assert_eq!(scale(CacheMode::Cluster, &["Idle", ""]), (0, None));
+        assert_eq!(
+            scale(CacheMode::Standalone, &["", ""]),
+            (2, selects("c-0,c-1"))
+        );
+    }
+}
