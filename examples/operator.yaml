@@ -43,6 +43,22 @@ rules:
   verbs:
   - patch
 - apiGroups:
+  - quorate.dev
+  resources:
+  - raftclusters/finalizers
+  - caches/finalizers
+  - ratelimiters/finalizers
+  - commitlogs/finalizers
+  verbs:
+  - update
+- apiGroups:
+  - discovery.k8s.io
+  resources:
+  - endpointslices
+  verbs:
+  - list
+  - watch
+- apiGroups:
   - ""
   resources:
   - configmaps
@@ -313,8 +329,20 @@ spec:
           value: ""
         - name: QUORATE_PROMETHEUS
           value: ""
+        - name: QUORATE_PROMETHEUS_TENANT
+          value: ""
+        - name: QUORATE_PROMETHEUS_FAILURE_POLICY
+          value: Fail
+        - name: QUORATE_RULE_LABELS
+          value: ""
+        - name: QUORATE_RUNBOOK_URL
+          value: ""
+        - name: QUORATE_CLUSTER_DOMAIN
+          value: cluster.local
         - name: QUORATE_ARGO_INSTANCE_ID
           value: ""
+        - name: QUORATE_LEASE_DURATION_SECONDS
+          value: "15"
         - name: QUORATE_LEASE_SECONDS
           value: "8"
         - name: QUORATE_LOG
@@ -352,9 +380,7 @@ spec:
             - ALL
           readOnlyRootFilesystem: true
       securityContext:
-        runAsGroup: 65532
         runAsNonRoot: true
-        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: quorate-operator

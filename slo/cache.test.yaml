@@ -3,7 +3,7 @@ rule_files:
 - cache.yaml
 evaluation_interval: 5m
 tests:
-- name: the budget burns at 14256, then 15120 thousandths
+- name: burn rate 14.256, then 15.12
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -28,8 +28,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -39,8 +39,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -50,8 +50,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -64,8 +64,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -75,8 +75,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -86,8 +86,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -100,8 +100,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -111,8 +111,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -122,8 +122,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -133,8 +133,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -147,8 +147,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -158,8 +158,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -169,8 +169,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -180,8 +180,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -194,8 +194,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -205,8 +205,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -219,8 +219,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -230,9 +230,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
-- name: the budget burns at 5940, then 6300 thousandths
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: burn rate 5.94, then 6.3
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -257,8 +257,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -268,8 +268,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -282,8 +282,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -293,8 +293,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -307,8 +307,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -318,8 +318,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -329,8 +329,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -343,8 +343,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -354,8 +354,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -365,8 +365,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -379,8 +379,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -393,9 +393,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
-- name: the budget burns at 2970, then 3150 thousandths
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: burn rate 2.97, then 3.15
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -420,8 +420,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -434,8 +434,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -448,8 +448,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -459,8 +459,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -473,8 +473,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -484,13 +484,13 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
     alertname: QuorateRequestsSlow
-- name: the budget burns at 990, then 1050 thousandths
+- name: burn rate 0.99, then 1.05
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -519,8 +519,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -533,13 +533,13 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
     alertname: QuorateRequestsSlow
-- name: two outages after calm hours
+- name: two outages after hours without errors
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -574,8 +574,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -585,8 +585,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 955m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -599,8 +599,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -610,8 +610,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -624,8 +624,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -638,8 +638,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -652,8 +652,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -663,8 +663,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -674,8 +674,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -688,8 +688,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -699,8 +699,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -710,8 +710,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -724,8 +724,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -735,8 +735,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -749,8 +749,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -760,8 +760,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -774,8 +774,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -788,9 +788,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
-- name: few requests, and all fail
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: low traffic, and every request fails
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -819,8 +819,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -830,8 +830,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -841,8 +841,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -852,8 +852,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -866,8 +866,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: command
         kind: Cache
@@ -877,8 +877,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -888,8 +888,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: command
         kind: Cache
@@ -899,9 +899,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
-- name: 0 thousandths of the budget are gone
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: remaining error budget at burn rate 0
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -940,7 +940,7 @@ tests:
     exp_samples:
     - labels: "{class=\"command\",kind=\"Cache\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
       value: 0
-- name: 250 thousandths of the budget are gone
+- name: remaining error budget at burn rate 0.25
   interval: 1m
   input_series:
   - series: quorate_cache_requests_total{namespace="default",pod="demo-che-0"}
@@ -998,8 +998,8 @@ tests:
         namespace: default
         severity: page
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateUnseen
-        summary: "Cache default/demo: Prometheus sees none of its members: no other alert can tell of it"
+        runbook: docs/runbooks/QuorateUnseen.md
+        summary: "Cache default/demo: Prometheus scrapes none of its members, so its other alerts cannot fire"
   - eval_time: 40m
     alertname: QuorateUnseen
 - name: QuorateMembersMissing
@@ -1019,8 +1019,8 @@ tests:
         namespace: default
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateMembersMissing
-        summary: "Cache default/demo: fewer than its 1 members are there"
+        runbook: docs/runbooks/QuorateMembersMissing.md
+        summary: "Cache default/demo: fewer than 1 members are up"
   - eval_time: 50m
     alertname: QuorateMembersMissing
 - name: QuorateUpgradeWaits
@@ -1042,8 +1042,8 @@ tests:
         namespace: default
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateUpgradeWaits
-        summary: "Cache default/demo: for hours its members have run different versions: an upgrade stopped, or waits for a person"
+        runbook: docs/runbooks/QuorateUpgradeWaits.md
+        summary: "Cache default/demo: members have run different versions for 6 hours. The rollout is stuck or awaits approval"
   - eval_time: 395m
     alertname: QuorateUpgradeWaits
 - name: QuorateClientsRefused
@@ -1064,7 +1064,7 @@ tests:
         pod: demo-che-0
         severity: page
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateClientsRefused
-        summary: "Cache default/demo: demo-che-0 refuses clients: it has all 10000 connections that it may have"
+        runbook: docs/runbooks/QuorateClientsRefused.md
+        summary: "Cache default/demo: demo-che-0 is rejecting connections because it has reached limits.maxClients (10000)"
   - eval_time: 40m
     alertname: QuorateClientsRefused

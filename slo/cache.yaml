@@ -39,6 +39,22 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:slo_target:ratio
+    expr: vector(0.999)
+    labels:
+      class: command
+      kind: Cache
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:slo_target:ratio
+    expr: vector(0.99)
+    labels:
+      class: command
+      kind: Cache
+      name: demo
+      namespace: default
+      objective: latency
   - record: quorate:failures:ratio5m
     expr: >-
       quorate:failures:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0)
@@ -125,8 +141,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.006
@@ -141,8 +157,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.144
@@ -157,8 +173,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio6h{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.06
@@ -173,8 +189,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
     expr: absent(quorate_build_info{namespace="default",pod=~"demo-che-[0-9]+"})
     for: 5m
@@ -184,8 +200,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUnseen
-      summary: "Cache default/demo: Prometheus sees none of its members: no other alert can tell of it"
+      runbook: docs/runbooks/QuorateUnseen.md
+      summary: "Cache default/demo: Prometheus scrapes none of its members, so its other alerts cannot fire"
   - alert: QuorateMembersMissing
     expr: sum(quorate_build_info{namespace="default",pod=~"demo-che-[0-9]+"}) < 1
     for: 15m
@@ -195,8 +211,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateMembersMissing
-      summary: "Cache default/demo: fewer than its 1 members are there"
+      runbook: docs/runbooks/QuorateMembersMissing.md
+      summary: "Cache default/demo: fewer than 1 members are up"
   - alert: QuorateUpgradeWaits
     expr: >-
       count(count by (version)
@@ -208,8 +224,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUpgradeWaits
-      summary: "Cache default/demo: for hours its members have run different versions: an upgrade stopped, or waits for a person"
+      runbook: docs/runbooks/QuorateUpgradeWaits.md
+      summary: "Cache default/demo: members have run different versions for 6 hours. The rollout is stuck or awaits approval"
   - alert: QuorateClientsRefused
     expr: >-
       max by (pod)
@@ -221,10 +237,10 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateClientsRefused
-      summary: "Cache default/demo: {{ $labels.pod }} refuses clients: it has all 10000 connections that it may have"
+      runbook: docs/runbooks/QuorateClientsRefused.md
+      summary: "Cache default/demo: {{ $labels.pod }} is rejecting connections because it has reached limits.maxClients (10000)"
 - name: Cache default/demo, days
-  interval: 5m
+  interval: 4m
   rules:
   - record: quorate:failures:ratio2h
     expr: >-
@@ -294,8 +310,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio3d{class="command",kind="Cache",name="demo",namespace="default",objective="availability"} > 0.001
@@ -310,8 +326,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "Cache default/demo: so many command requests fail that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "Cache default/demo: too many command requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1d{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.03
@@ -326,8 +342,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio3d{class="command",kind="Cache",name="demo",namespace="default",objective="latency"} > 0.01
@@ -342,8 +358,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "Cache default/demo: so many command requests take more than 0.131072 s that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "Cache default/demo: too many command requests take more than 0.131072 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
     expr: >-
       1 -

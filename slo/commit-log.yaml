@@ -39,6 +39,22 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:slo_target:ratio
+    expr: vector(0.999)
+    labels:
+      class: produce
+      kind: CommitLog
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:slo_target:ratio
+    expr: vector(0.99)
+    labels:
+      class: produce
+      kind: CommitLog
+      name: demo
+      namespace: default
+      objective: latency
   - record: quorate:failures:ratio5m
     expr: >-
       quorate:failures:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0)
@@ -125,8 +141,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "CommitLog default/demo: so many produce requests fail that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.006
@@ -141,8 +157,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "CommitLog default/demo: so many produce requests fail that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.144
@@ -157,8 +173,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "CommitLog default/demo: so many produce requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio6h{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.06
@@ -173,8 +189,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "CommitLog default/demo: so many produce requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
     expr: absent(quorate_build_info{namespace="default",pod=~"demo-clg-[0-9]+"})
     for: 5m
@@ -184,8 +200,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUnseen
-      summary: "CommitLog default/demo: Prometheus sees none of its members: no other alert can tell of it"
+      runbook: docs/runbooks/QuorateUnseen.md
+      summary: "CommitLog default/demo: Prometheus scrapes none of its members, so its other alerts cannot fire"
   - alert: QuorateMembersMissing
     expr: sum(quorate_build_info{namespace="default",pod=~"demo-clg-[0-9]+"}) < 1
     for: 15m
@@ -195,8 +211,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateMembersMissing
-      summary: "CommitLog default/demo: fewer than its 1 members are there"
+      runbook: docs/runbooks/QuorateMembersMissing.md
+      summary: "CommitLog default/demo: fewer than 1 members are up"
   - alert: QuorateUpgradeWaits
     expr: >-
       count(count by (version)
@@ -208,8 +224,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUpgradeWaits
-      summary: "CommitLog default/demo: for hours its members have run different versions: an upgrade stopped, or waits for a person"
+      runbook: docs/runbooks/QuorateUpgradeWaits.md
+      summary: "CommitLog default/demo: members have run different versions for 6 hours. The rollout is stuck or awaits approval"
   - alert: QuorateDataOffline
     expr: >-
       max by (pod)
@@ -221,8 +237,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateDataOffline
-      summary: "CommitLog default/demo: {{ $labels.pod }} has partitions that are out of use: their data is damaged, or could not be written"
+      runbook: docs/runbooks/QuorateDataOffline.md
+      summary: "CommitLog default/demo: {{ $labels.pod }} has offline partitions. They are damaged, unwritable or without a leader"
   - alert: QuorateClientsRefused
     expr: >-
       max by (pod)
@@ -234,8 +250,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateClientsRefused
-      summary: "CommitLog default/demo: {{ $labels.pod }} refuses clients: it has all 10000 connections that it may have"
+      runbook: docs/runbooks/QuorateClientsRefused.md
+      summary: "CommitLog default/demo: {{ $labels.pod }} is rejecting connections because it has reached limits.maxClients (10000)"
   - alert: QuoratePartitionsUnread
     expr: >-
       max by (pod)
@@ -247,8 +263,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuoratePartitionsUnread
-      summary: "CommitLog default/demo: {{ $labels.pod }} has partitions that a consumer group wants to read, and nobody in it does: their records wait"
+      runbook: docs/runbooks/QuoratePartitionsUnread.md
+      summary: "CommitLog default/demo: {{ $labels.pod }} coordinates a consumer group with subscribed partitions that no consumer is assigned to"
   - alert: QuorateDiskFills
     expr: >-
       min by (pod)
@@ -260,10 +276,10 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateDiskFills
-      summary: "CommitLog default/demo: the volume of {{ $labels.pod }} is full in four days if it goes on like this"
+      runbook: docs/runbooks/QuorateDiskFills.md
+      summary: "CommitLog default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
 - name: CommitLog default/demo, days
-  interval: 5m
+  interval: 4m
   rules:
   - record: quorate:failures:ratio2h
     expr: >-
@@ -333,8 +349,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "CommitLog default/demo: so many produce requests fail that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio3d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="availability"} > 0.001
@@ -349,8 +365,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "CommitLog default/demo: so many produce requests fail that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "CommitLog default/demo: too many produce requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.03
@@ -365,8 +381,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "CommitLog default/demo: so many produce requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio3d{class="produce",kind="CommitLog",name="demo",namespace="default",objective="latency"} > 0.01
@@ -381,8 +397,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "CommitLog default/demo: so many produce requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "CommitLog default/demo: too many produce requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
     expr: >-
       1 -

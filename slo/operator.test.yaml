@@ -21,8 +21,8 @@ tests:
         namespace: quorate-system
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateOperatorGone
-        summary: "Operator quorate-system/quorate-operator: none works: resources serve on, and nothing repairs, scales or upgrades them"
+        runbook: docs/runbooks/QuorateOperatorGone.md
+        summary: "Operator quorate-system/quorate-operator: no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded"
   - eval_time: 40m
     alertname: QuorateOperatorGone
 - name: QuorateOperatorFails
@@ -43,8 +43,8 @@ tests:
         namespace: quorate-system
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateOperatorFails
-        summary: "Operator quorate-system/quorate-operator: again and again it cannot do what resources need; its log and their conditions say why"
+        runbook: docs/runbooks/QuorateOperatorFails.md
+        summary: "Operator quorate-system/quorate-operator: reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions"
   - eval_time: 50m
     alertname: QuorateOperatorFails
 - name: QuorateRolloutAsks
@@ -66,7 +66,7 @@ tests:
         resource: quorate-operator-7d9f-x2x4z
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRolloutAsks
-        summary: "Operator quorate-system/quorate-operator: the upgrade of the resource in its label goes no further before somebody says how: it is paused, could not be judged, or was taken back"
+        runbook: docs/runbooks/QuorateRolloutAsks.md
+        summary: "Operator quorate-system/quorate-operator: a rollout is paused, inconclusive or rolled back, and needs a decision. The resource label names it"
   - eval_time: 40m
     alertname: QuorateRolloutAsks

@@ -13,8 +13,8 @@ groups:
       namespace: quorate-system
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateOperatorGone
-      summary: "Operator quorate-system/quorate-operator: none works: resources serve on, and nothing repairs, scales or upgrades them"
+      runbook: docs/runbooks/QuorateOperatorGone.md
+      summary: "Operator quorate-system/quorate-operator: no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded"
   - alert: QuorateOperatorFails
     expr: >-
       sum(increase(quorate_operator_reconcile_duration_seconds_count{namespace="quorate-system",pod=~"quorate-operator-.+",result=~"denied|foreign|refused|unavailable"}[5m])) > 0
@@ -25,8 +25,8 @@ groups:
       namespace: quorate-system
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateOperatorFails
-      summary: "Operator quorate-system/quorate-operator: again and again it cannot do what resources need; its log and their conditions say why"
+      runbook: docs/runbooks/QuorateOperatorFails.md
+      summary: "Operator quorate-system/quorate-operator: reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions"
   - alert: QuorateRolloutAsks
     expr: >-
       max by (resource)
@@ -38,5 +38,5 @@ groups:
       namespace: quorate-system
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRolloutAsks
-      summary: "Operator quorate-system/quorate-operator: the upgrade of the resource in its label goes no further before somebody says how: it is paused, could not be judged, or was taken back"
+      runbook: docs/runbooks/QuorateRolloutAsks.md
+      summary: "Operator quorate-system/quorate-operator: a rollout is paused, inconclusive or rolled back, and needs a decision. The resource label names it"

@@ -3,7 +3,7 @@ rule_files:
 - raft-cluster.yaml
 evaluation_interval: 5m
 tests:
-- name: the budget burns at 14256, then 15120 thousandths
+- name: burn rate 14.256, then 15.12
   interval: 1m
   input_series:
   - series: >-
@@ -43,8 +43,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -54,8 +54,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -65,8 +65,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -76,8 +76,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -87,8 +87,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -98,8 +98,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -112,8 +112,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -123,8 +123,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -134,8 +134,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -145,8 +145,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -156,8 +156,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -167,8 +167,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -181,8 +181,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -192,8 +192,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -203,8 +203,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -214,8 +214,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -225,8 +225,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -236,8 +236,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -247,8 +247,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -258,8 +258,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -272,8 +272,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -283,8 +283,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -294,8 +294,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -305,8 +305,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -316,8 +316,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -327,8 +327,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -338,8 +338,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -349,8 +349,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -363,8 +363,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -374,8 +374,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -385,8 +385,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -396,8 +396,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -410,8 +410,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -421,8 +421,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -432,8 +432,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -443,9 +443,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: the budget burns at 5940, then 6300 thousandths
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: burn rate 5.94, then 6.3
   interval: 1m
   input_series:
   - series: >-
@@ -485,8 +485,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -496,8 +496,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -507,8 +507,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -518,8 +518,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -532,8 +532,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -543,8 +543,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -554,8 +554,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -565,8 +565,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -579,8 +579,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -590,8 +590,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -601,8 +601,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -612,8 +612,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -623,8 +623,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -634,8 +634,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -648,8 +648,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -659,8 +659,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -670,8 +670,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -681,8 +681,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -692,8 +692,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -703,8 +703,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -717,8 +717,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -728,8 +728,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -742,8 +742,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -753,9 +753,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: the budget burns at 2970, then 3150 thousandths
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: burn rate 2.97, then 3.15
   interval: 1m
   input_series:
   - series: >-
@@ -795,8 +795,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -806,8 +806,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -820,8 +820,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -831,8 +831,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -845,8 +845,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -856,8 +856,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -867,8 +867,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -878,8 +878,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -892,8 +892,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -903,8 +903,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -914,8 +914,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -925,13 +925,13 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
     alertname: QuorateRequestsSlow
-- name: the budget burns at 990, then 1050 thousandths
+- name: burn rate 0.99, then 1.05
   interval: 1m
   input_series:
   - series: >-
@@ -975,8 +975,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -986,8 +986,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1000,8 +1000,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1011,13 +1011,13 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
     alertname: QuorateRequestsSlow
-- name: two outages after calm hours
+- name: two outages after hours without errors
   interval: 1m
   input_series:
   - series: >-
@@ -1073,8 +1073,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1084,8 +1084,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1095,8 +1095,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1106,8 +1106,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 955m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1120,8 +1120,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1131,8 +1131,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1142,8 +1142,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1153,8 +1153,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1167,8 +1167,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1178,8 +1178,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1192,8 +1192,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1203,8 +1203,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1217,8 +1217,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1228,8 +1228,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1239,8 +1239,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1250,8 +1250,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1261,8 +1261,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1272,8 +1272,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1286,8 +1286,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1297,8 +1297,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1308,8 +1308,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1319,8 +1319,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1330,8 +1330,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1341,8 +1341,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1355,8 +1355,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1366,8 +1366,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1377,8 +1377,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1388,8 +1388,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1402,8 +1402,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1413,8 +1413,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1424,8 +1424,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1435,8 +1435,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1449,8 +1449,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1460,8 +1460,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1474,8 +1474,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1485,9 +1485,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: few requests, and all fail
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: low traffic, and every request fails
   interval: 1m
   input_series:
   - series: >-
@@ -1531,8 +1531,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1542,8 +1542,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1553,8 +1553,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1564,8 +1564,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1575,8 +1575,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1586,8 +1586,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1597,8 +1597,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1608,8 +1608,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1622,8 +1622,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1633,8 +1633,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1644,8 +1644,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: read
         kind: RaftCluster
@@ -1655,8 +1655,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1666,8 +1666,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1677,8 +1677,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1688,8 +1688,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: write
         kind: RaftCluster
@@ -1699,9 +1699,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: 0 thousandths of the budget are gone
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: remaining error budget at burn rate 0
   interval: 1m
   input_series:
   - series: >-
@@ -1779,7 +1779,7 @@ tests:
     exp_samples:
     - labels: "{class=\"write\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
       value: 0
-- name: 250 thousandths of the budget are gone
+- name: remaining error budget at burn rate 0.25
   interval: 1m
   input_series:
   - series: >-
@@ -1880,8 +1880,8 @@ tests:
         namespace: default
         severity: page
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateUnseen
-        summary: "RaftCluster default/demo: Prometheus sees none of its members: no other alert can tell of it"
+        runbook: docs/runbooks/QuorateUnseen.md
+        summary: "RaftCluster default/demo: Prometheus scrapes none of its members, so its other alerts cannot fire"
   - eval_time: 40m
     alertname: QuorateUnseen
 - name: QuorateMembersMissing
@@ -1901,8 +1901,8 @@ tests:
         namespace: default
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateMembersMissing
-        summary: "RaftCluster default/demo: fewer than its 3 members are there"
+        runbook: docs/runbooks/QuorateMembersMissing.md
+        summary: "RaftCluster default/demo: fewer than 3 members are up"
   - eval_time: 50m
     alertname: QuorateMembersMissing
 - name: QuorateUpgradeWaits
@@ -1924,8 +1924,8 @@ tests:
         namespace: default
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateUpgradeWaits
-        summary: "RaftCluster default/demo: for hours its members have run different versions: an upgrade stopped, or waits for a person"
+        runbook: docs/runbooks/QuorateUpgradeWaits.md
+        summary: "RaftCluster default/demo: members have run different versions for 6 hours. The rollout is stuck or awaits approval"
   - eval_time: 395m
     alertname: QuorateUpgradeWaits
 - name: QuorateNoLeader
@@ -1945,8 +1945,8 @@ tests:
         namespace: default
         severity: page
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateNoLeader
-        summary: "RaftCluster default/demo: no member leads: nothing can be written, and only stale reads are served"
+        runbook: docs/runbooks/QuorateNoLeader.md
+        summary: "RaftCluster default/demo: the Raft group has no leader. Writes fail, and only stale reads are served"
   - eval_time: 40m
     alertname: QuorateNoLeader
 - name: QuorateMemberLags
@@ -1968,8 +1968,8 @@ tests:
         peer: demo-rcl-0
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateMemberLags
-        summary: "RaftCluster default/demo: demo-rcl-0 lacks more than 1000 entries, and does not catch up"
+        runbook: docs/runbooks/QuorateMemberLags.md
+        summary: "RaftCluster default/demo: demo-rcl-0 has been more than 1000 entries behind the leader for 10 minutes"
   - eval_time: 45m
     alertname: QuorateMemberLags
 - name: QuorateDiskFull
@@ -1990,8 +1990,8 @@ tests:
         pod: demo-rcl-0
         severity: page
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateDiskFull
-        summary: "RaftCluster default/demo: less than 67108864 bytes are free for demo-rcl-0: writes are refused as soon as too few members have more"
+        runbook: docs/runbooks/QuorateDiskFull.md
+        summary: "RaftCluster default/demo: demo-rcl-0 has less than 67108864 bytes of free disk space. Writes are rejected unless a quorum has more"
   - eval_time: 40m
     alertname: QuorateDiskFull
 - name: QuorateDiskFills
@@ -2012,8 +2012,8 @@ tests:
         pod: demo-rcl-0
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateDiskFills
-        summary: "RaftCluster default/demo: the volume of demo-rcl-0 is full in four days if it goes on like this"
+        runbook: docs/runbooks/QuorateDiskFills.md
+        summary: "RaftCluster default/demo: the volume of demo-rcl-0 is predicted to fill up within four days"
   - eval_time: 95m
     alertname: QuorateDiskFills
 - name: QuorateDiskAils
@@ -2035,7 +2035,7 @@ tests:
         pod: demo-rcl-0
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateDiskAils
-        summary: "RaftCluster default/demo: the disk of demo-rcl-0 is slow: another member leads if one can"
+        runbook: docs/runbooks/QuorateDiskAils.md
+        summary: "RaftCluster default/demo: the disk of demo-rcl-0 is degraded (slow). Leadership moves to a healthy member if there is one"
   - eval_time: 40m
     alertname: QuorateDiskAils

@@ -75,6 +75,38 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:slo_target:ratio
+    expr: vector(0.999)
+    labels:
+      class: read
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:slo_target:ratio
+    expr: vector(0.99)
+    labels:
+      class: read
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:slo_target:ratio
+    expr: vector(0.999)
+    labels:
+      class: write
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:slo_target:ratio
+    expr: vector(0.99)
+    labels:
+      class: write
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
   - record: quorate:failures:ratio5m
     expr: >-
       quorate:failures:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
@@ -233,8 +265,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
@@ -249,8 +281,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
@@ -265,8 +297,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio6h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
@@ -281,8 +313,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio1h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
@@ -297,8 +329,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
@@ -313,8 +345,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
@@ -329,8 +361,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio6h{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
@@ -345,8 +377,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
     expr: absent(quorate_build_info{namespace="default",pod=~"demo-rcl-[0-9]+"})
     for: 5m
@@ -356,8 +388,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUnseen
-      summary: "RaftCluster default/demo: Prometheus sees none of its members: no other alert can tell of it"
+      runbook: docs/runbooks/QuorateUnseen.md
+      summary: "RaftCluster default/demo: Prometheus scrapes none of its members, so its other alerts cannot fire"
   - alert: QuorateMembersMissing
     expr: sum(quorate_build_info{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 3
     for: 15m
@@ -367,8 +399,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateMembersMissing
-      summary: "RaftCluster default/demo: fewer than its 3 members are there"
+      runbook: docs/runbooks/QuorateMembersMissing.md
+      summary: "RaftCluster default/demo: fewer than 3 members are up"
   - alert: QuorateUpgradeWaits
     expr: >-
       count(count by (version)
@@ -380,8 +412,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUpgradeWaits
-      summary: "RaftCluster default/demo: for hours its members have run different versions: an upgrade stopped, or waits for a person"
+      runbook: docs/runbooks/QuorateUpgradeWaits.md
+      summary: "RaftCluster default/demo: members have run different versions for 6 hours. The rollout is stuck or awaits approval"
   - alert: QuorateNoLeader
     expr: sum(quorate_group_groups_led{namespace="default",pod=~"demo-rcl-[0-9]+"}) < 1
     for: 1m
@@ -391,8 +423,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateNoLeader
-      summary: "RaftCluster default/demo: no member leads: nothing can be written, and only stale reads are served"
+      runbook: docs/runbooks/QuorateNoLeader.md
+      summary: "RaftCluster default/demo: the Raft group has no leader. Writes fail, and only stale reads are served"
   - alert: QuorateMemberLags
     expr: >-
       max by (peer)
@@ -404,8 +436,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateMemberLags
-      summary: "RaftCluster default/demo: {{ $labels.peer }} lacks more than 1000 entries, and does not catch up"
+      runbook: docs/runbooks/QuorateMemberLags.md
+      summary: "RaftCluster default/demo: {{ $labels.peer }} has been more than 1000 entries behind the leader for 10 minutes"
   - alert: QuorateDiskFull
     expr: >-
       min by (pod)
@@ -417,8 +449,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateDiskFull
-      summary: "RaftCluster default/demo: less than 67108864 bytes are free for {{ $labels.pod }}: writes are refused as soon as too few members have more"
+      runbook: docs/runbooks/QuorateDiskFull.md
+      summary: "RaftCluster default/demo: {{ $labels.pod }} has less than 67108864 bytes of free disk space. Writes are rejected unless a quorum has more"
   - alert: QuorateDiskFills
     expr: >-
       min by (pod)
@@ -430,8 +462,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateDiskFills
-      summary: "RaftCluster default/demo: the volume of {{ $labels.pod }} is full in four days if it goes on like this"
+      runbook: docs/runbooks/QuorateDiskFills.md
+      summary: "RaftCluster default/demo: the volume of {{ $labels.pod }} is predicted to fill up within four days"
   - alert: QuorateDiskAils
     expr: >-
       max by (pod, ailment)
@@ -443,10 +475,10 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateDiskAils
-      summary: "RaftCluster default/demo: the disk of {{ $labels.pod }} is {{ $labels.ailment }}: another member leads if one can"
+      runbook: docs/runbooks/QuorateDiskAils.md
+      summary: "RaftCluster default/demo: the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one"
 - name: RaftCluster default/demo, days
-  interval: 5m
+  interval: 4m
   rules:
   - record: quorate:failures:ratio2h
     expr: >-
@@ -570,8 +602,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio3d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
@@ -586,8 +618,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many read requests fail that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many read requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
@@ -602,8 +634,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio3d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
@@ -618,8 +650,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many read requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many read requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio1d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
@@ -634,8 +666,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio3d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
@@ -650,8 +682,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RaftCluster default/demo: so many write requests fail that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
@@ -666,8 +698,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio3d{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
@@ -682,8 +714,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RaftCluster default/demo: so many write requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
     expr: >-
       1 -

@@ -3,7 +3,7 @@ rule_files:
 - rate-limiter.yaml
 evaluation_interval: 5m
 tests:
-- name: the budget burns at 14256, then 15120 thousandths
+- name: burn rate 14.256, then 15.12
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -29,8 +29,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -40,8 +40,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -51,8 +51,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -65,8 +65,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -76,8 +76,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -87,8 +87,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -101,8 +101,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -112,8 +112,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -123,8 +123,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -134,8 +134,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -148,8 +148,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -159,8 +159,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -170,8 +170,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -181,8 +181,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -195,8 +195,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -206,8 +206,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -220,8 +220,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -231,9 +231,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: the budget burns at 5940, then 6300 thousandths
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: burn rate 5.94, then 6.3
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -259,8 +259,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -270,8 +270,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -284,8 +284,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -295,8 +295,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -309,8 +309,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -320,8 +320,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -331,8 +331,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -345,8 +345,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -356,8 +356,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -367,8 +367,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -381,8 +381,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -395,9 +395,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: the budget burns at 2970, then 3150 thousandths
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: burn rate 2.97, then 3.15
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -423,8 +423,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -437,8 +437,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -451,8 +451,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -462,8 +462,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -476,8 +476,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -487,13 +487,13 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
     alertname: QuorateRequestsSlow
-- name: the budget burns at 990, then 1050 thousandths
+- name: burn rate 0.99, then 1.05
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -523,8 +523,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -537,13 +537,13 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
     alertname: QuorateRequestsSlow
-- name: two outages after calm hours
+- name: two outages after hours without errors
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -579,8 +579,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -590,8 +590,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 955m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -604,8 +604,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -615,8 +615,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -629,8 +629,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -643,8 +643,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -657,8 +657,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -668,8 +668,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -679,8 +679,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -693,8 +693,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -704,8 +704,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -715,8 +715,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -729,8 +729,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -740,8 +740,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -754,8 +754,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -765,8 +765,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -779,8 +779,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -793,9 +793,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: few requests, and all fail
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: low traffic, and every request fails
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -825,8 +825,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -836,8 +836,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -847,8 +847,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -858,8 +858,8 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-        summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -872,8 +872,8 @@ tests:
         severity: page
         window: 1h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -883,8 +883,8 @@ tests:
         severity: page
         window: 6h
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -894,8 +894,8 @@ tests:
         severity: ticket
         window: 1d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
     - exp_labels:
         class: check
         kind: RateLimiter
@@ -905,9 +905,9 @@ tests:
         severity: ticket
         window: 3d
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-        summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
-- name: 0 thousandths of the budget are gone
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+- name: remaining error budget at burn rate 0
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -947,7 +947,7 @@ tests:
     exp_samples:
     - labels: "{class=\"check\",kind=\"RateLimiter\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
       value: 0
-- name: 250 thousandths of the budget are gone
+- name: remaining error budget at burn rate 0.25
   interval: 1m
   input_series:
   - series: quorate_rate_limiter_decisions_total{namespace="default",pod="demo-rlm-0"}
@@ -1006,8 +1006,8 @@ tests:
         namespace: default
         severity: page
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateUnseen
-        summary: "RateLimiter default/demo: Prometheus sees none of its members: no other alert can tell of it"
+        runbook: docs/runbooks/QuorateUnseen.md
+        summary: "RateLimiter default/demo: Prometheus scrapes none of its members, so its other alerts cannot fire"
   - eval_time: 40m
     alertname: QuorateUnseen
 - name: QuorateMembersMissing
@@ -1027,8 +1027,8 @@ tests:
         namespace: default
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateMembersMissing
-        summary: "RateLimiter default/demo: fewer than its 1 members are there"
+        runbook: docs/runbooks/QuorateMembersMissing.md
+        summary: "RateLimiter default/demo: fewer than 1 members are up"
   - eval_time: 50m
     alertname: QuorateMembersMissing
 - name: QuorateUpgradeWaits
@@ -1050,7 +1050,7 @@ tests:
         namespace: default
         severity: ticket
       exp_annotations:
-        runbook_url: https://quorate.dev/runbooks/QuorateUpgradeWaits
-        summary: "RateLimiter default/demo: for hours its members have run different versions: an upgrade stopped, or waits for a person"
+        runbook: docs/runbooks/QuorateUpgradeWaits.md
+        summary: "RateLimiter default/demo: members have run different versions for 6 hours. The rollout is stuck or awaits approval"
   - eval_time: 395m
     alertname: QuorateUpgradeWaits

@@ -39,6 +39,22 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:slo_target:ratio
+    expr: vector(0.999)
+    labels:
+      class: check
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:slo_target:ratio
+    expr: vector(0.99)
+    labels:
+      class: check
+      kind: RateLimiter
+      name: demo
+      namespace: default
+      objective: latency
   - record: quorate:failures:ratio5m
     expr: >-
       quorate:failures:rate5m{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0)
@@ -125,8 +141,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio6h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.006
@@ -141,8 +157,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.144
@@ -157,8 +173,8 @@ groups:
       severity: page
       window: 1h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 50 hours"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio6h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.06
@@ -173,8 +189,8 @@ groups:
       severity: page
       window: 6h
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 5 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
     expr: absent(quorate_build_info{namespace="default",pod=~"demo-rlm-[0-9]+"})
     for: 5m
@@ -184,8 +200,8 @@ groups:
       namespace: default
       severity: page
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUnseen
-      summary: "RateLimiter default/demo: Prometheus sees none of its members: no other alert can tell of it"
+      runbook: docs/runbooks/QuorateUnseen.md
+      summary: "RateLimiter default/demo: Prometheus scrapes none of its members, so its other alerts cannot fire"
   - alert: QuorateMembersMissing
     expr: sum(quorate_build_info{namespace="default",pod=~"demo-rlm-[0-9]+"}) < 1
     for: 15m
@@ -195,8 +211,8 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateMembersMissing
-      summary: "RateLimiter default/demo: fewer than its 1 members are there"
+      runbook: docs/runbooks/QuorateMembersMissing.md
+      summary: "RateLimiter default/demo: fewer than 1 members are up"
   - alert: QuorateUpgradeWaits
     expr: >-
       count(count by (version)
@@ -208,10 +224,10 @@ groups:
       namespace: default
       severity: ticket
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateUpgradeWaits
-      summary: "RateLimiter default/demo: for hours its members have run different versions: an upgrade stopped, or waits for a person"
+      runbook: docs/runbooks/QuorateUpgradeWaits.md
+      summary: "RateLimiter default/demo: members have run different versions for 6 hours. The rollout is stuck or awaits approval"
 - name: RateLimiter default/demo, days
-  interval: 5m
+  interval: 4m
   rules:
   - record: quorate:failures:ratio2h
     expr: >-
@@ -281,8 +297,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio3d{class="check",kind="RateLimiter",name="demo",namespace="default",objective="availability"} > 0.001
@@ -297,8 +313,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsFail
-      summary: "RateLimiter default/demo: so many check requests fail that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RateLimiter default/demo: too many check requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio1d{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.03
@@ -313,8 +329,8 @@ groups:
       severity: ticket
       window: 1d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 10 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
   - alert: QuorateRequestsSlow
     expr: |-
       quorate:failures:ratio3d{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.01
@@ -329,8 +345,8 @@ groups:
       severity: ticket
       window: 3d
     annotations:
-      runbook_url: https://quorate.dev/runbooks/QuorateRequestsSlow
-      summary: "RateLimiter default/demo: so many check requests take more than 0.128 s that the budget for 30 days lasts 30 days"
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RateLimiter default/demo: too many check requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
     expr: >-
       1 -

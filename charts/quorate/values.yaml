@@ -9,13 +9,37 @@ replicas: 2
 # The only namespace whose resources are worked on, with rights there alone; all when empty.
 namespace: ""
 
-# Where a Prometheus follows the operator's rules: while it pages somebody, no member is taken away; none when empty.
+# The cluster's DNS domain. Members find each other by names under it, so set it before you create resources.
+clusterDomain: cluster.local
+
+# The URL of a Prometheus that evaluates the operator's rules. Upgrades and scaling in wait while a burn-rate page fires.
 prometheus: ""
+
+# A Secret in the release's namespace whose key `ca.crt` verifies Prometheus. Required for https: the image has no CAs.
+prometheusCaSecret: ""
+
+# A Secret in the release's namespace whose key `token` is a bearer token for Prometheus.
+prometheusTokenSecret: ""
+
+# The value of the header X-Scope-OrgID, for Mimir or Cortex.
+prometheusTenant: ""
+
+# While Prometheus gives no complete answer, `Fail` holds upgrades and scaling in, and `Ignore` lets them continue.
+prometheusFailurePolicy: Fail
+
+# Labels for every PrometheusRule, in addition to podMonitor.labels.
+ruleLabels: {}
+
+# The URL of a copy of docs/runbooks. Alerts and dashboards then link to URL/ALERT.md.
+runbookUrl: ""
 
 # Which controller of Argo Rollouts runs the AnalysisRuns that judge upgrades: its instance id; empty when it has none.
 argoInstanceId: ""
 
-# How soon another takes over from one that is no longer seen.
+# How long a standby waits after the leader's last renewal. The leader stops after two thirds of it without a renewal.
+leaseDurationSeconds: 15
+
+# Deprecated: use leaseDurationSeconds. Any value but 8 sets the lease duration.
 leaseSeconds: 8
 
 # What is logged, as `info` or `info,quorate_manager=debug`.
@@ -38,7 +62,28 @@ tolerations: []
 # As in a pod's spec.
 affinity: {}
 
-# For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. Its `Prometheus` may ask for labels.
+# For the operator's pods, as in a pod's spec. Members take theirs from their resource.
+imagePullSecrets: []
+
+# For the operator's pods, as in a pod's spec.
+priorityClassName: ""
+
+# For the operator's pods. Helm merges yours with these; null removes one.
+podAnnotations:
+  prometheus.io/path: /metrics
+  prometheus.io/port: "8080"
+  prometheus.io/scrape: "true"
+
+# For the operator's pods. Without runAsUser they run as the image's user, or as the one that OpenShift assigns.
+podSecurityContext:
+  runAsNonRoot: true
+  seccompProfile:
+    type: RuntimeDefault
+
+# More environment variables for the operator, as in a container's spec. Those that the chart sets are refused.
+env: []
+
+# For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. The labels also go on every PrometheusRule.
 podMonitor:
   enabled: false
   labels: {}
