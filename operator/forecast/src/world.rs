@@ -60,7 +60,10 @@ impl World {
     ) -> Self {
         let text = |field: &str| resource["metadata"][field].as_str().unwrap_or_default();
         let (namespace, name, uid) = (text("namespace"), text("name"), text("uid"));
-        let mut members = Members::new(kind, desired.voters(), namespace, name, uid)
+        let cluster_id = resource["status"]["adoptedClusterId"]
+            .as_str()
+            .unwrap_or(uid);
+        let mut members = Members::new(kind, desired.voters(), namespace, name, cluster_id)
             .with_first_set(kind.sets_of(&resource).swap_remove(0));
         members.group.is_idle = true;
         let Observed {
@@ -185,6 +188,7 @@ impl World {
             self.members.step(&mut self.rng)?;
         }
         self.report();
+        let is_new = self.api.pods.is_empty() && self.api.resource["status"]["stable"].is_null();
         for set in self.api.sets.keys().cloned().collect::<Vec<_>>() {
             let before: BTreeSet<_> = self.api.pods.keys().cloned().collect();
             let deleted = self.api.control(&set, self.now)?;
@@ -193,9 +197,14 @@ impl World {
                 self.take(&pod, &why);
             }
             let after: Vec<_> = self.api.pods.keys().cloned().collect();
+            // Before the first pods exist, the status only says what the operator waits for.
+            let why = match is_new {
+                true => "the resource is new",
+                false => &why,
+            };
             for pod in after.iter().filter(|pod| !before.contains(*pod)) {
                 if !self.restarting.remove(pod) {
-                    self.tell(Doing::Start, Some(pod), &why);
+                    self.tell(Doing::Start, Some(pod), why);
                 }
             }
         }

@@ -24,7 +24,7 @@ use quorate_plan::Registry;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::settings::{LEASE_SECONDS, LOG};
+use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LEASE_SECONDS, LOG};
 
 pub use metadata::{NAME, NAMESPACE};
 use metadata::{inside, named, selector};
@@ -117,10 +117,18 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
         .iter()
         .map(|plural| format!("{plural}/status"))
         .collect();
+    let finalizers: Vec<String> = plurals
+        .iter()
+        .map(|plural| format!("{plural}/finalizers"))
+        .collect();
     let owned = &["create", "list", "patch", "watch"];
     vec![
         rule("quorate.dev", &plurals, &["list", "watch"]),
         rule("quorate.dev", &statuses, &["patch"]),
+        // The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires it for blockOwnerDeletion.
+        rule("quorate.dev", &finalizers, &["update"]),
+        // They hold the zone of each pod's node.
+        rule("discovery.k8s.io", &["endpointslices"], &["list", "watch"]),
         rule("", &["configmaps", "serviceaccounts", "services"], owned),
         rule(
             "apps",
@@ -193,10 +201,9 @@ fn deployment(image: &str) -> Deployment {
         spec: Some(PodSpec {
             service_account_name: Some(NAME.to_owned()),
             containers: vec![container(image)],
+            // The image sets the user. OpenShift assigns its own, and refuses a pod that names another.
             security_context: Some(PodSecurityContext {
                 run_as_non_root: Some(true),
-                run_as_user: Some(65532),
-                run_as_group: Some(65532),
                 seccomp_profile: Some(SeccompProfile {
                     type_: "RuntimeDefault".to_owned(),
                     localhost_profile: None,
@@ -265,7 +272,16 @@ fn container(image: &str) -> Container {
             // All namespaces, and no Prometheus.
             plain("QUORATE_NAMESPACE", ""),
             plain("QUORATE_PROMETHEUS", ""),
+            plain("QUORATE_PROMETHEUS_TENANT", ""),
+            plain("QUORATE_PROMETHEUS_FAILURE_POLICY", "Fail"),
+            plain("QUORATE_RULE_LABELS", ""),
+            plain("QUORATE_RUNBOOK_URL", ""),
+            plain("QUORATE_CLUSTER_DOMAIN", CLUSTER_DOMAIN),
             plain("QUORATE_ARGO_INSTANCE_ID", ""),
+            plain(
+                "QUORATE_LEASE_DURATION_SECONDS",
+                &LEASE_DURATION_SECONDS.to_string(),
+            ),
             plain("QUORATE_LEASE_SECONDS", &LEASE_SECONDS.to_string()),
             plain("QUORATE_LOG", LOG),
             plain("QUORATE_LOG_FORMAT", "json"),

@@ -16,10 +16,13 @@ pub(crate) struct Metrics {
     reconcile: HistogramVec,
     refusals: IntCounterVec,
     actions: IntCounterVec,
+    skipped: IntCounterVec,
     drift: IntCounterVec,
     requests: IntCounterVec,
     /// 1 while this operator holds the lease.
-    pub leads: IntGauge,
+    is_leader: IntGauge,
+    /// Older name of `is_leader`.
+    leads: IntGauge,
     /// A series for each resource whose upgrade waits for a person, as long as it does.
     pub rollouts: IntGaugeVec,
     /// A series for each resource on which no scheduled experiment may begin, as long as that is so.
@@ -44,6 +47,11 @@ impl Metrics {
             "Acts that were carried out.",
             &["kind", "action"],
         )?;
+        let skipped = counter(
+            "quorate_operator_reconciles_skipped_total",
+            "Polls that found a settled resource unchanged.",
+            &["kind"],
+        )?;
         let drift = counter(
             "quorate_operator_drift_total",
             "Owned objects that another hand edited or deleted, and that were put back.",
@@ -63,9 +71,14 @@ impl Metrics {
             &["kind", "result"],
         )?;
         registry.register(Box::new(reconcile.clone()))?;
+        let is_leader = IntGauge::new(
+            "quorate_operator_is_leader",
+            "1 while this operator holds the leader election lease.",
+        )?;
+        registry.register(Box::new(is_leader.clone()))?;
         let leads = IntGauge::new(
             "quorate_operator_leads",
-            "Whether this operator holds the lease.",
+            "Older name of quorate_operator_is_leader.",
         )?;
         registry.register(Box::new(leads.clone()))?;
         let rollouts = IntGaugeVec::new(
@@ -95,18 +108,29 @@ impl Metrics {
             reconcile,
             refusals,
             actions,
+            skipped,
             drift,
             requests,
+            is_leader,
             leads,
             rollouts,
             chaos,
         })
     }
 
+    pub fn set_leader(&self, is_leader: bool) {
+        self.is_leader.set(is_leader.into());
+        self.leads.set(is_leader.into());
+    }
+
     pub fn round(&self, kind: &str, result: &str, took: Duration) {
         self.reconcile
             .with_label_values(&[kind, result])
             .observe(took.as_secs_f64());
+    }
+
+    pub fn skipped(&self, kind: &str) {
+        self.skipped.with_label_values(&[kind]).inc();
     }
 
     pub fn refused(&self, kind: &str, refusal: &str) {
@@ -141,12 +165,14 @@ impl Metrics {
     /// What keeps scheduled experiments from a resource, if anything does.
     pub fn refuses_chaos(&self, kind: &str, key: &Key, by: Option<&str>) {
         let resource = resource(kind, key);
-        if let Some(refusal) = by {
-            self.chaos.with_label_values(&[&*resource, refusal]).set(1);
-        } else {
-            // There is no other that refuses them.
-            let refusal = Refusal::BudgetBurns.name();
-            let _ = self.chaos.remove_label_values(&[&*resource, refusal]);
+        for refusal in [Refusal::BudgetBurns, Refusal::BudgetUnknown].map(Refusal::name) {
+            let labels = [&*resource, refusal];
+            if by == Some(refusal) {
+                self.chaos.with_label_values(&labels).set(1);
+            } else {
+                // It fails if the series does not exist.
+                let _ = self.chaos.remove_label_values(&labels);
+            }
         }
     }
 

@@ -5,9 +5,11 @@ mod action;
 mod analysis_run;
 mod common;
 mod decision;
+mod defaults;
 mod digest;
 mod foreign;
 mod group;
+mod history;
 pub mod imagined;
 mod kind;
 mod object;
@@ -27,12 +29,14 @@ pub mod testing;
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
 pub use common::check::{Checked, Invalid};
+pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::overrides::forbidden_overrides;
 pub use common::owner::{
     APP, CONFIG_HASH, INSTANCE, OWNER_UID, Owner, co_owner_reference, is_pod_of, owner_reference,
 };
-pub use common::pods::USER;
+pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, ZONE_VOLUME};
 pub use decision::*;
+pub use defaults::{ConditionalDefault, conditional_defaults};
 pub use group::{
     FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, Lead, REMOVED, SET_ASIDE, Voters,
 };

@@ -41,9 +41,10 @@ const REQUIRED_COVERAGE: [&str; 22] = [
 /// Requests and refusals that this simulation need not reach. The `operator` simulation covers those that need a lost or damaged
 /// disk, outside edits, an earlier resource or rare timing. The planner's table tests cover certificates, a burning budget with
 /// no other wait, and the requests of a Cache in mode `Cluster`.
-const COVERED_ELSEWHERE: [&str; 8] = [
+const COVERED_ELSEWHERE: [&str; 9] = [
     Refusal::BadCertificates.name(),
     Refusal::BudgetBurns.name(),
+    Refusal::BudgetUnknown.name(),
     Refusal::ForeignClaim.name(),
     Refusal::GroupKnown.name(),
     Refusal::ChangeInFlight.name(),

@@ -83,15 +83,22 @@ pub struct Status {
     /// How many of them are Ready.
     #[serde(default)]
     pub ready_replicas: i32,
-    /// The pods' labels, for the scale subresource.
+    /// A label selector for all its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
+    /// The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
+    /// none; its own UID is the cluster ID then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopted_cluster_id: Option<String>,
     /// What every member ran when the cluster was last as specified: what an aborted upgrade goes back to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable: Option<Release>,
     /// The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_spec: Option<String>,
+    /// The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_spec: Option<String>,
     /// What tells the pods of that time from others: a digest of each pool's template.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable_templates: Vec<String>,
@@ -104,11 +111,14 @@ pub struct Status {
     /// The lowest version that a member reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current_version: Option<String>,
-    /// What is left of the failures that `spec.slo` allows, of the objective that fares worst; less than nothing when more came.
-    /// Absent where the operator knows no Prometheus that follows its rules.
+    /// Remaining error budget of the worst objective in `spec.slo`, as a percentage. Negative when the budget is overspent.
+    /// Absent unless the operator is configured with a Prometheus that evaluates its rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error_budget_remaining: Option<String>,
+    /// Older name of `errorBudgetRemaining`, with the same value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<String>,
-    /// The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns`.
+    /// The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chaos_refused_by: Option<String>,
     /// Whether any member has a listener without the certificates that should protect it.

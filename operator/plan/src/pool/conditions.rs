@@ -12,9 +12,11 @@ use super::crew::Crew;
 use super::pace;
 use super::predicates::spares_clients;
 use super::rollout;
+use super::spread;
 use super::step::{Reason, Step, Told};
 use super::stuck;
 use super::view::{View, is_synced};
+use super::volumes;
 use crate::{Applied, Event, Invalid, Objects, Refusal};
 
 /// What is said of the resource whose pools these are, in the status as far as it is common to all kinds. Returns what is
@@ -28,9 +30,14 @@ pub fn tell(
     let trouble = crews.iter().find_map(|crew| trouble(*crew, step));
     status.observed_generation = generation;
     status.rollout = rollout_report(crews, step);
+    if let Some(progress) = status.rollout.as_mut().and_then(|r| r.progress.as_mut()) {
+        progress.fill_aliases();
+    }
     let budget = crews.first().and_then(|crew| crew.view().budget);
     // Whole percents: a status that changes all the time is written all the time.
-    status.budget_left = budget.map(|budget| format!("{:.0}%", (budget.left * 100.0).floor()));
+    let left = budget.and_then(|budget| budget.left);
+    status.budget_left = left.map(|left| format!("{:.0}%", (left * 100.0).floor()));
+    status.error_budget_remaining = status.budget_left.clone();
     let refused = crews
         .first()
         .and_then(|crew| spares_clients(crew.view()).err());
@@ -187,7 +194,10 @@ fn trouble(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
     match crew.weakness() {
         Some(words) => Some((Reason::MEMBER_UNAVAILABLE, words)),
         // What clients do to themselves comes last.
-        None => other_version(view).or_else(|| own_problem(view, false)),
+        None => other_version(view)
+            .or_else(|| volumes::expansion_failure(view))
+            .or_else(|| spread::violation(view))
+            .or_else(|| own_problem(view, false)),
     }
 }
 
@@ -331,7 +341,8 @@ fn unready(crew: &dyn Crew<'_>, step: &Step, trouble: Option<&Told>) -> Option<T
         let own = view.pool.program.problems;
         let is_beside = |reason: &Reason| {
             let mut own = own.iter().filter(|own| !own.is_grave);
-            *reason == Reason::MEMBER_UNAVAILABLE || own.any(|own| own.code == reason.0)
+            [Reason::MEMBER_UNAVAILABLE, Reason::SPREAD_VIOLATED].contains(reason)
+                || own.any(|own| own.code == reason.0)
         };
         let cause = trouble.filter(|(reason, _)| !is_beside(reason));
         return Some(cause.unwrap_or(busy).clone());

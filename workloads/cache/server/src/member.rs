@@ -20,7 +20,7 @@ use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::{self, Tls};
 use quorate_node::watched_file::WatchedFile;
-use quorate_node::{listen, metrics, password, telemetry};
+use quorate_node::{listen, metrics, password, telemetry, zone};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -51,9 +51,10 @@ const GROUP_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the member until it receives a stop signal.
-pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
+pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("cannot install signal handlers")?;
+    settings.zone = zone::resolve(&settings.zone, settings.zone_file.as_deref(), &stop).await?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let clients = bind(&settings, "client", settings.client_port).await?;
     let http_listener = bind(&settings, "http", settings.http_port).await?;

@@ -19,7 +19,7 @@ mod standalone;
 mod topic_configs;
 
 pub use broker::{
-    BadRequest, Broker, ConsumerPosition, Flushes, GroupOverview, PageEnd, PartitionId,
+    BadRequest, Broker, ConsumerPosition, Flushes, GroupOverview, IsrStats, PageEnd, PartitionId,
     ProduceOutcome, RecordPage,
 };
 pub use clients::{ClientId, Frame};

@@ -21,7 +21,7 @@ use quorate_node::member_info::MemberInfo;
 use quorate_node::patterns::Patterns;
 use quorate_node::shutdown::{drain, on_signal};
 use quorate_node::tls::Tls;
-use quorate_node::{listen, metrics, telemetry, tls};
+use quorate_node::{listen, metrics, telemetry, tls, zone};
 use quorate_store::{Disk, RealFs};
 use tokio::net::TcpListener;
 
@@ -48,9 +48,10 @@ const BUDGET_FACTOR: usize = 4;
 const MIN_BUDGET_BYTES: usize = 64 << 20;
 
 /// Runs the broker until a signal stops it.
-pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
+pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     telemetry::init(settings.log_format, &settings.log_filter)?;
     let stop = on_signal().context("cannot install the signal handlers")?;
+    settings.zone = zone::resolve(&settings.zone, settings.zone_file.as_deref(), &stop).await?;
     let tls = tls::open(settings.tls_dir.as_deref(), &[])?;
     let clients = bind(&settings, "client", settings.client_port).await?;
     let of_http = bind(&settings, "http", settings.http_port).await?;

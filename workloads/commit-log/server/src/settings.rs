@@ -34,12 +34,18 @@ pub struct MemberSettings {
     /// IP address that the listeners bind to
     #[arg(long)]
     pub bind_address: IpAddr,
+    /// Whether the client and health ports listen on all addresses, including loopback
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub bind_all: bool,
     /// Host name advertised to clients; defaults to the bind address
     #[arg(long)]
     pub advertised_host: Option<String>,
     /// Zone of this broker, for rack-aware replica placement; empty if unknown
     #[arg(long, default_value = "")]
     pub zone: String,
+    /// File with the zone, or `-` for none, read if --zone is empty; the start waits up to 15 s while the file is empty
+    #[arg(long)]
+    pub zone_file: Option<PathBuf>,
     /// Minimum number of brokers: 1 for a standalone broker, 3 for a cluster
     #[arg(long, default_value_t = 1)]
     pub brokers: u16,
@@ -117,7 +123,8 @@ pub struct MemberSettings {
 impl MemberSettings {
     /// The bind address for a port.
     pub fn listen(&self, port: u16) -> SocketAddr {
-        SocketAddr::new(self.bind_address, port)
+        let is_public = [self.client_port, self.http_port, self.health_port].contains(&port);
+        quorate_node::listen::address(self.bind_address, port, self.bind_all && is_public)
     }
 
     /// How long in-flight requests may take to finish at shutdown.

@@ -25,7 +25,12 @@ pub(crate) struct Metrics {
     pub(crate) groups_led: IntGauge,
     pub(crate) lag: IntGaugeVec,
     pub(crate) leader_changes: IntCounter,
+    /// The same values as `degraded`, under the released name `ailing`.
+    pub(crate) degraded_alias: IntGaugeVec,
     pub(crate) degraded: IntGaugeVec,
+    pub(crate) term: IntGauge,
+    pub(crate) commit_lag: IntGauge,
+    pub(crate) apply_lag: IntGauge,
     pub(crate) auto_transfers: IntCounterVec,
     pub(crate) queue: IntGaugeVec,
     pub(crate) incoming: IntGauge,
@@ -90,10 +95,24 @@ impl Metrics {
                 "peer",
             )?,
             leader_changes: add.counter("leader_changes_total", "Leader changes seen by this member")?,
-            degraded: add.gauges(
+            degraded_alias: add.gauges(
                 "ailing",
                 "1 if the member's disk is slow, full or stalled (label value still)",
                 "ailment",
+            )?,
+            degraded: add.gauges(
+                "degraded",
+                "1 while a disk problem makes this member unfit to lead, by reason",
+                "reason",
+            )?,
+            term: add.gauge("term", "Highest Raft term among this member's groups")?,
+            commit_lag: add.gauge(
+                "commit_lag_entries",
+                "Entries appended but not yet committed, in the worst group",
+            )?,
+            apply_lag: add.gauge(
+                "apply_lag_entries",
+                "Entries committed but not yet applied, in the worst group",
             )?,
             auto_transfers: add.counters(
                 "handovers_total",

@@ -26,3 +26,4 @@ pub mod tls;
 pub mod trace;
 pub mod watched_file;
 pub mod write_timeout;
+pub mod zone;

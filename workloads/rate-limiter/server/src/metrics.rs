@@ -16,6 +16,8 @@ const NEAR_LIMIT_DIVISOR: u32 = 5;
 pub struct Metrics {
     /// The number of entries in the counter table.
     pub counters: IntGauge,
+    /// The same count as `capacity_rejections`, under the released name `crowded_out`.
+    capacity_rejections_alias: IntCounter,
     capacity_rejections: IntCounter,
     in_doubt: IntCounter,
     decisions: IntCounterVec,
@@ -42,6 +44,11 @@ impl Metrics {
             "quorate_rate_limiter_crowded_out_total",
             "Requests refused because the counter table was full",
         )?;
+        let capacity_rejections = IntCounter::new(
+            "quorate_rate_limiter_capacity_rejections_total",
+            "Requests rejected because limits.maxCounters was reached",
+        )?;
+        registry.register(Box::new(capacity_rejections.clone()))?;
         let in_doubt = IntCounter::new(
             "quorate_rate_limiter_in_doubt_total",
             "Decisions that used the rule's onPartition because earlier usage may have been lost",
@@ -52,7 +59,8 @@ impl Metrics {
         registry.register(Box::new(crowded_out.clone()))?;
         Ok(Self {
             counters,
-            capacity_rejections: crowded_out,
+            capacity_rejections_alias: crowded_out,
+            capacity_rejections,
             in_doubt,
             decisions,
         })
@@ -92,6 +100,7 @@ impl Metrics {
         let last = rule_metrics.0.len() - 1;
         rule_metrics.0[claim.rule.unwrap_or(last)][outcome].inc();
         if result.is_out_of_capacity {
+            self.capacity_rejections_alias.inc();
             self.capacity_rejections.inc();
         }
         if matches!(result.source, Source::InDoubt(_)) {

@@ -40,6 +40,7 @@ impl AdminApi {
         let method = |method: Method| async move { no_such_method(method.as_str()) };
         Router::new()
             .route("/admin/layout", post(set_layout).fallback(method))
+            .route("/admin/failover", post(step_down).fallback(method))
             .route("/admin/give-way", post(step_down).fallback(method))
             .with_state(Arc::new(self))
     }

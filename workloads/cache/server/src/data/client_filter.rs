@@ -82,8 +82,8 @@ impl ClientFilter {
         Ok(())
     }
 
-    /// Whether a client matches. `address` is the listener's address.
-    pub fn matches(&self, client: &Client, address: SocketAddr) -> bool {
+    /// Whether a client matches.
+    pub fn matches(&self, client: &Client) -> bool {
         let is = |wanted: &Option<String>, own: SocketAddr| {
             let wanted = wanted.as_ref();
             wanted.is_none_or(|wanted| *wanted == own.to_string())
@@ -93,7 +93,7 @@ impl ClientFilter {
             && !self.is_other_type
             && self.skip_id != Some(client.id)
             && is(&self.addr, client.from)
-            && is(&self.local_addr, address)
+            && is(&self.local_addr, client.to)
     }
 }
 

@@ -16,6 +16,8 @@ use tokio::sync::Notify;
 pub struct Client {
     pub id: u64,
     pub from: SocketAddr,
+    /// The local address of the connection. The listener may be on a wildcard address.
+    pub to: SocketAddr,
     pub since: Millis,
     /// The time of its latest request.
     pub last_active: Cell<Millis>,
@@ -44,10 +46,11 @@ pub enum WaitState {
 }
 
 impl Client {
-    fn new(id: u64, from: SocketAddr, now: Millis, is_closing: bool) -> Self {
+    fn new(id: u64, from: SocketAddr, to: SocketAddr, now: Millis, is_closing: bool) -> Self {
         Self {
             id,
             from,
+            to,
             since: now,
             last_active: Cell::new(now),
             last_write: Cell::default(),
@@ -60,7 +63,8 @@ impl Client {
 
     /// An unlisted client without a connection, for jobs.
     pub fn internal(now: Millis) -> Self {
-        Self::new(0, ([0, 0, 0, 0], 0).into(), now, false)
+        let nowhere = ([0, 0, 0, 0], 0).into();
+        Self::new(0, nowhere, nowhere, now, false)
     }
 
     /// Closes the connection after its pending requests.
@@ -101,13 +105,14 @@ impl Client {
     }
 
     /// The client's line in `CLIENT LIST`. `session` must be its own.
-    pub fn info_line(&self, session: &Session, address: SocketAddr, now: Millis) -> String {
+    pub fn info_line(&self, session: &Session, now: Millis) -> String {
         let seconds = |since: Millis| now.saturating_sub(since) / 1000;
         let [library, version] = session.library.each_ref();
         format!(
-            "id={} addr={} laddr={address} name={} age={} idle={} flags=N db={} user=default resp={} lib-name={} lib-ver={}",
+            "id={} addr={} laddr={} name={} age={} idle={} flags=N db={} user=default resp={} lib-name={} lib-ver={}",
             self.id,
             self.from,
+            self.to,
             String::from_utf8_lossy(&session.name),
             seconds(self.since),
             seconds(self.last_active.get()),
@@ -137,9 +142,15 @@ impl Clients {
         self.by_id.len()
     }
 
-    pub fn add(&mut self, from: SocketAddr, now: Millis) -> Rc<Client> {
+    pub fn add(&mut self, from: SocketAddr, to: SocketAddr, now: Millis) -> Rc<Client> {
         self.last_id += 1;
-        let client = Rc::new(Client::new(self.last_id, from, now, self.drained.is_some()));
+        let client = Rc::new(Client::new(
+            self.last_id,
+            from,
+            to,
+            now,
+            self.drained.is_some(),
+        ));
         self.by_id.insert(self.last_id, Rc::clone(&client));
         client
     }
@@ -181,14 +192,13 @@ impl Clients {
         &self,
         is_match: impl Fn(&Client) -> bool,
         own: &Session,
-        address: SocketAddr,
         now: Millis,
     ) -> String {
         let matching = self.iter().filter(|client| is_match(client));
         matching.fold(String::new(), |mut lines, client| {
             let line = match client.session.try_borrow() {
-                Ok(session) => client.info_line(&session, address, now),
-                Err(_) => client.info_line(own, address, now),
+                Ok(session) => client.info_line(&session, now),
+                Err(_) => client.info_line(own, now),
             };
             let _ = writeln!(lines, "{line}");
             lines

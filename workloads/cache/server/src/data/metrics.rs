@@ -25,6 +25,8 @@ pub struct Metrics {
     errors: IntCounter,
     lookups: IntCounterVec,
     removed: IntCounterVec,
+    evicted: IntCounter,
+    expired: IntCounter,
     keys: IntGauge,
     hot_keys: IntGauge,
     clients: IntGauge,
@@ -94,6 +96,14 @@ impl Metrics {
                 "Keys that expired or were evicted",
                 "reason",
             )?,
+            evicted: counter(
+                "quorate_cache_evicted_keys_total",
+                "Keys evicted to stay within the memory limit",
+            )?,
+            expired: counter(
+                "quorate_cache_expired_keys_total",
+                "Keys removed because their TTL ended",
+            )?,
             keys: gauge("quorate_cache_keys", "Keys in the keyspace")?,
             hot_keys: gauge(
                 "quorate_cache_hot_keys",
@@ -131,6 +141,8 @@ impl Metrics {
             &self.removed.with_label_values(&["evicted"]),
             statistics.evicted,
         );
+        raise(&self.evicted, statistics.evicted);
+        raise(&self.expired, statistics.expired);
         self.keys.set(report.keys as i64);
         self.hot_keys.set(report.hot_keys as i64);
         self.clients.set(report.clients as i64);

@@ -72,19 +72,18 @@ fn client_command(
     args: Args<'_>,
     now: Millis,
 ) {
-    let address = server.address;
     let subcommand = args.get(1).unwrap_or_default().to_ascii_lowercase();
     match subcommand.as_slice() {
         b"list" => match ClientFilter::parse_list(args) {
             Ok(filter) => {
-                let is_match = |client: &Client| filter.matches(client, address);
-                let lines = server.clients.info_lines(is_match, session, address, now);
+                let is_match = |client: &Client| filter.matches(client);
+                let lines = server.clients.info_lines(is_match, session, now);
                 server.reply(session).verbatim(&lines);
             }
             Err(error) => server.reply(session).error(error),
         },
         b"info" => {
-            let line = client.info_line(session, address, now) + "\n";
+            let line = client.info_line(session, now) + "\n";
             server.reply(session).verbatim(&line);
         }
         b"kill" => kill(server, session, args),
@@ -140,7 +139,7 @@ fn kill(server: &mut Server, session: &Session, args: Args<'_>) {
         Err(error) => return server.reply(session).error(error),
     };
     let all = server.clients.iter();
-    let matching = all.filter(|client| filter.matches(client, server.address));
+    let matching = all.filter(|client| filter.matches(client));
     let killed = matching.map(Client::close).count();
     match (is_legacy_form, killed) {
         (true, 0) => server.reply(session).error("ERR No such client"),

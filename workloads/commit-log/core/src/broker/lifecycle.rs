@@ -195,7 +195,7 @@ impl Broker {
         found
     }
 
-    fn count(&self, predicate: impl Fn(&PartitionState, usize) -> bool) -> usize {
+    pub(super) fn count(&self, predicate: impl Fn(&PartitionState, usize) -> bool) -> usize {
         let topics = self.lifecycle.metadata.topics.values();
         let counted = topics.map(|topic| {
             let min_isr = topic.min_isr as usize;

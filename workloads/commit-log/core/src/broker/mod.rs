@@ -25,6 +25,7 @@ mod replication;
 mod scrub;
 mod shutdown_marker;
 pub(crate) mod standalone_metadata;
+mod stats;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -51,6 +52,7 @@ use crate::settings::Settings;
 pub use browse::{ConsumerPosition, GroupOverview, PageEnd, RecordPage};
 pub use dispatch::BadRequest;
 pub use produce::ProduceOutcome;
+pub use stats::IsrStats;
 
 /// `log.retention.check.interval.ms`. Offset expiry runs at the same interval.
 const RETENTION_CHECK_INTERVAL: Millis = 30_000;

@@ -1,9 +1,10 @@
 //! The broker's Prometheus metrics.
 
 use prometheus::{Histogram, HistogramOpts, IntCounter, IntGauge, Registry};
-use quorate_commit_log_core::{Millis, ProduceOutcome};
+use quorate_commit_log_core::{Broker, Millis, ProduceOutcome};
 
 use super::Report;
+use super::offset_metrics::OffsetMetrics;
 
 /// The data thread's counters, and the gauges that it publishes periodically.
 #[derive(Clone)]
@@ -37,6 +38,10 @@ pub struct Metrics {
     under_replicated: IntGauge,
     unassigned: IntGauge,
     clients: IntGauge,
+    leaders: IntGauge,
+    under_replicated: IntGauge,
+    under_min_isr: IntGauge,
+    offsets: OffsetMetrics,
 }
 
 impl Metrics {
@@ -126,6 +131,19 @@ impl Metrics {
                 "Partitions that a consumer group subscribes to but has not assigned for a minute",
             )?,
             clients: gauge("quorate_commit_log_clients", "Connected clients")?,
+            leaders: gauge(
+                "quorate_commit_log_leader_partitions",
+                "Partitions that this broker leads",
+            )?,
+            under_replicated: gauge(
+                "quorate_commit_log_under_replicated_partitions",
+                "Partitions led by this broker with a replica outside the ISR",
+            )?,
+            under_min_isr: gauge(
+                "quorate_commit_log_under_min_isr_partitions",
+                "Partitions led by this broker whose ISR is smaller than min.insync.replicas",
+            )?,
+            offsets: OffsetMetrics::new(registry)?,
         })
     }
 
@@ -147,5 +165,14 @@ impl Metrics {
         self.under_replicated.set(report.under_replicated as i64);
         self.unassigned.set(report.unassigned as i64);
         self.clients.set(report.clients as i64);
+    }
+
+    /// Updates the ISR and offset gauges.
+    pub fn publish_partitions(&mut self, broker: &Broker, now: Millis) {
+        let isr = broker.isr_stats();
+        self.leaders.set(isr.leaders as i64);
+        self.under_replicated.set(isr.under_replicated as i64);
+        self.under_min_isr.set(isr.under_min_isr as i64);
+        self.offsets.refresh(broker, now);
     }
 }

@@ -6,6 +6,7 @@ mod flush;
 mod handle;
 mod memory_budget;
 mod metrics;
+mod offset_metrics;
 mod peers;
 mod scrub;
 mod shard;

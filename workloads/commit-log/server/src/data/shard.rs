@@ -284,6 +284,7 @@ impl Shard {
             without_live_replica: self.broker.partitions_without_live_replica(),
         };
         self.metrics.publish(&report);
+        self.metrics.publish_partitions(&self.broker, now());
         report
     }
 

@@ -272,7 +272,7 @@ impl Peers {
         let members = self.peak_members.load(Ordering::Relaxed);
         let (mut gossip, now) = (lock(&self.gossip), self.store.now());
         if gossip.lag(now).is_none() {
-            self.local_fallbacks.inc();
+            self.count_local_fallback();
         }
         gossip.decide(claims, mode, members, now, |seen| {
             self.decide_here(seen, mode)
@@ -281,8 +281,15 @@ impl Peers {
 
     /// Local fallback: decides by `onPartition`, because the owner is unreachable.
     fn fall_back(&self, claims: &[Claim], mode: DecisionMode) -> Vec<ClaimResult> {
-        self.local_fallbacks.inc();
+        self.count_local_fallback();
         let members = self.peak_members.load(Ordering::Relaxed);
         decide_local_fallback(claims, members, |shares| self.store.decide(shares, mode))
+    }
+
+    fn count_local_fallback(&self) {
+        self.local_fallbacks.inc();
+        if let Some(counter) = &self.local_fallback {
+            counter.inc();
+        }
     }
 }

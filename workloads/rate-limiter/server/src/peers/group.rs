@@ -107,6 +107,11 @@ pub async fn start(
         "Requests decided by local fallback because other members were unreachable",
     )?;
     registry.register(Box::new(local_fallbacks.clone()))?;
+    let local_fallback = IntCounter::new(
+        "quorate_rate_limiter_local_fallback_total",
+        "Requests decided locally because the responsible members were unreachable",
+    )?;
+    registry.register(Box::new(local_fallback.clone()))?;
     let metadata = MetadataGroup {
         handle,
         running,
@@ -114,6 +119,7 @@ pub async fn start(
         _data: data,
     };
     let mut peers = Peers::new(id, peer_config, store, local_fallbacks);
+    peers.local_fallback = Some(local_fallback);
     peers.group = Some(metadata.handle.group(GROUP));
     peers
         .has_checkpoint

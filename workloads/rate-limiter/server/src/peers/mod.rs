@@ -83,6 +83,8 @@ pub struct Peers {
     last_contact: Mutex<BTreeMap<ProcessId, Duration>>,
     ring_change_lock: tokio::sync::Mutex<()>,
     local_fallbacks: IntCounter,
+    /// The same count as `local_fallbacks`, under its conventional metric name.
+    local_fallback: Option<IntCounter>,
 }
 
 /// The framing of peer connections.
@@ -126,6 +128,7 @@ impl Peers {
             last_contact: Mutex::default(),
             ring_change_lock: tokio::sync::Mutex::default(),
             local_fallbacks,
+            local_fallback: None,
         }
     }
 

@@ -1,10 +1,12 @@
 //! Situations, each with the one step that follows.
 #![allow(clippy::unwrap_used)]
 
+mod adoption;
 mod budgets;
 mod founding;
 mod runs;
 mod situation;
+mod spread;
 mod steps;
 mod told;
 mod volumes;

@@ -85,6 +85,9 @@ fn a_group_overview_shows_consumer_lag() {
         reader: None,
     };
     assert_eq!(seen.partitions, [(("t".to_owned(), 0), read)].into());
+    let committed: Vec<_> = lab.broker.committed_offsets().collect();
+    assert_eq!(committed, [("g", "t", 0, 1)]);
+    assert_eq!(lab.broker.high_watermarks().next(), Some(("t", 0, 3)));
     assert_eq!(lab.broker.coordinator_host("g"), Some("here"));
     assert!(lab.broker.other_coordinator_hosts().is_empty());
 }

@@ -72,6 +72,8 @@ impl Situation {
             status.state = MemberState::Running;
             status.ready = true;
             status.groups = vec![group.clone()];
+            let address = formed.address(&pod_name(ordinal));
+            formed.annotate(ordinal, "quorate.dev/peer-address", &address);
             formed.annotate(ordinal, GROUP_MARK, "1");
             formed.annotate(ordinal, INCARNATION, &format!("id-{ordinal}"));
         }
@@ -88,6 +90,21 @@ impl Situation {
             "lastTransitionTime": since,
         });
         pod.status = serde_json::from_value(json!({ "conditions": [condition] })).unwrap();
+    }
+
+    /// The scheduler has waited for a pod's volume for so many seconds. `provisioner` is the one that was asked for it.
+    pub fn wait_for_volume(&mut self, ordinal: i32, seconds: i64, provisioner: Option<&str>) {
+        let since = now().as_second() - seconds;
+        self.pod_condition(ordinal, "PodScheduled", "Unschedulable", since);
+        let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
+        let conditions = pod.status.as_mut().unwrap().conditions.as_mut().unwrap();
+        conditions[0].message = Some(
+            "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.".into(),
+        );
+        self.unbind(ordinal);
+        if let Some(name) = provisioner {
+            self.annotate(ordinal, "volume.kubernetes.io/storage-provisioner", name);
+        }
     }
 
     /// No volume was found for a claim.
@@ -167,6 +184,7 @@ impl Situation {
             partition: 0,
             template: Template::Target,
             claim_size: None,
+            defers_anti_affinity: false,
         };
         let stage = Stage {
             pools: [(POOL.name.to_owned(), pool)].into(),
@@ -498,7 +516,7 @@ impl Situation {
         }
     }
 
-    fn desired(&self) -> Desired<RaftClusters> {
+    pub fn desired(&self) -> Desired<RaftClusters> {
         let mut resource = self.resource.clone();
         let spec = resource["spec"].as_object_mut().unwrap();
         spec.retain(|_, value| !value.is_null());
@@ -507,6 +525,7 @@ impl Situation {
             cluster_domain: "cluster.local".into(),
             default_image: "member:1".into(),
             operator_namespace: None,
+            platform: crate::Platform::Kubernetes,
         };
         Desired::of(resource, &env).unwrap()
     }
@@ -550,6 +569,17 @@ impl Situation {
             _ => None,
         });
         set.unwrap().containers[0].image.clone().unwrap()
+    }
+
+    /// Replaces the StatefulSet's spec and annotations with the decided ones.
+    pub fn apply_set(&mut self) {
+        let stage = self.decide().stage.unwrap();
+        for object in self.desired().build(&stage) {
+            if let Object::StatefulSet(set) = object {
+                self.set().spec = set.spec;
+                self.set().metadata.annotations = set.metadata.annotations;
+            }
+        }
     }
 
     /// What is decided for the StatefulSet.
