@@ -35,7 +35,7 @@ impl Broker {
         let topics = topics.filter(|(name, _)| name.as_str() != offsets::TOPIC);
         topics.flat_map(move |(name, topic)| {
             (0..topic.partitions.len() as i32).filter_map(move |index| {
-                let partition = self.partitions.get(&self.id(name, index).ok()?)?;
+                let partition = self.partitions.get(&self.partition_id(name, index).ok()?)?;
                 Some((name.as_str(), index, partition.high_watermark().ok()?))
             })
         })
