@@ -5,72 +5,105 @@ use std::io::Write;
 use anyhow::{Context, bail, ensure};
 use jiff::Timestamp;
 use quorate_local::{Control, ResourceType, sorts};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::args::{Format, GetArgs, Output};
 use crate::jsonpath;
+use crate::selection::{Query, kind_named, qualified_name, queries};
 use crate::table::{age, align};
+use crate::watch::watch;
 
 pub(crate) async fn get(control: &Control, args: GetArgs) -> anyhow::Result<()> {
-    let (resource, name) = target(&args.kind, args.name.as_deref())?;
     let namespace = (!args.all_namespaces).then_some(args.namespace.as_str());
-    let mut answer = control.get(resource, namespace, name).await?;
-    hide_managers(&mut answer);
-    let text = match args.output {
-        Some(Output::JsonPath(path)) => values_at(&answer, &path)?,
-        Some(Output::Format(Format::Json)) => serde_json::to_string_pretty(&answer)? + "\n",
-        Some(Output::Format(Format::Yaml)) => yaml(&answer)?,
-        format => {
-            let items = match answer.get("items").and_then(Value::as_array) {
-                Some(items) => items.clone(),
-                None => vec![answer],
-            };
-            if items.is_empty() {
-                eprintln!(
-                    "No {} found{}.",
-                    resource.plural,
-                    namespace.map_or_else(String::new, |name| format!(" in namespace {name}"))
-                );
-                return Ok(());
-            }
-            lines(&rows(
-                resource,
-                &items,
-                format == Some(Output::Format(Format::Wide)),
-                args.all_namespaces,
-            ))
+    let queries = queries(&args.kind, &args.names, namespace, args.selector.as_ref())?;
+    if args.watch {
+        let [query] = queries.as_slice() else {
+            bail!("--watch takes one kind or one object");
+        };
+        return watch(control, query, &args).await;
+    }
+    let (mut objects, mut missing) = (Vec::new(), Vec::new());
+    for query in &queries {
+        let found = query.list(control).await?;
+        if found.is_empty() && query.name.is_some() {
+            missing.push(query.not_found());
         }
-    };
-    print(&text)
+        objects.extend(found);
+    }
+    objects.iter_mut().for_each(hide_managers);
+    match &args.output {
+        _ if missing.len() == queries.len() => {}
+        Some(output) if !args.is_table() => {
+            print(&serialize(output, &document(&queries, objects))?)?
+        }
+        _ if objects.is_empty() => eprintln!(
+            "No {} found{}.",
+            only_kind(&queries).map_or("resources", |resource| &resource.plural),
+            namespace.map_or_else(String::new, |name| format!(" in namespace {name}"))
+        ),
+        _ => print(&tables(&objects, &args, only_kind(&queries).is_none()))?,
+    }
+    ensure!(missing.is_empty(), missing.join("; "));
+    Ok(())
 }
 
-/// The values at a JSONPath on one line, separated by spaces. Strings are printed bare, other values as JSON.
-fn values_at(object: &Value, path: &str) -> anyhow::Result<String> {
-    let values = jsonpath::select(object, path).into_iter();
-    let values: Vec<_> = values
-        .map(|value| {
-            value
-                .as_str()
-                .map_or_else(|| value.to_string(), str::to_owned)
-        })
-        .collect();
-    ensure!(
-        !values.is_empty(),
-        "no value at {path}; `-o yaml` shows the fields"
-    );
-    Ok(values.join(" ") + "\n")
+fn only_kind(queries: &[Query<'_>]) -> Option<&'static ResourceType> {
+    let first = queries.first()?.resource;
+    let is_only = queries
+        .iter()
+        .all(|query| query.resource.kind == first.kind);
+    is_only.then_some(first)
+}
+
+/// The object if exactly one was named, else a list.
+fn document(queries: &[Query<'_>], mut items: Vec<Value>) -> Value {
+    let (api_version, kind) = match queries {
+        [query] if query.name.is_some() => return items.pop().unwrap_or_default(),
+        [Query { resource, .. }] => (resource.api_version.as_str(), resource.kind.as_str()),
+        _ => ("v1", ""),
+    };
+    json!({ "apiVersion": api_version, "kind": format!("{kind}List"), "metadata": {}, "items": items })
+}
+
+/// An object or a list in a format that is not a table.
+pub(crate) fn serialize(output: &Output, document: &Value) -> anyhow::Result<String> {
+    match output {
+        Output::JsonPath(template) => template.render(document),
+        Output::Format(Format::Yaml) => yaml(document),
+        Output::Format(Format::Name) => {
+            let items = document["items"].as_array();
+            let items = items.map_or(std::slice::from_ref(document), Vec::as_slice);
+            let name = |item| Some(qualified_name(sorts().of_object(item)?, item) + "\n");
+            Ok(items.iter().filter_map(name).collect())
+        }
+        Output::Format(Format::Json | Format::Wide) => {
+            Ok(serde_json::to_string_pretty(document)? + "\n")
+        }
+    }
+}
+
+/// One table per kind. With `qualify`, each name is prefixed with its kind.
+fn tables(objects: &[Value], args: &GetArgs, qualify: bool) -> String {
+    let groups = objects.chunk_by(|a, b| a["kind"] == b["kind"]);
+    let tables = groups.filter_map(|items| {
+        let resource = sorts().of_object(items.first()?)?;
+        let mut table = rows(resource, items, args.is_wide(), args.all_namespaces);
+        if qualify {
+            for (row, item) in table.iter_mut().skip(1).zip(items) {
+                row[usize::from(args.all_namespaces)] = qualified_name(resource, item);
+            }
+        }
+        Some(lines(&table[usize::from(args.no_headers)..]))
+    });
+    let separator = if args.no_headers { "" } else { "\n" };
+    tables.collect::<Vec<_>>().join(separator)
 }
 
 /// Which fields the last file stated is of no use to a reader; kubectl hides it too.
-fn hide_managers(answer: &mut Value) {
-    let hide = |object: &mut Value| {
-        if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
-            metadata.remove("managedFields");
-        }
-    };
-    hide(answer);
-    let items = answer.get_mut("items").and_then(Value::as_array_mut);
-    items.into_iter().flatten().for_each(hide);
+pub(crate) fn hide_managers(object: &mut Value) {
+    if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
+        metadata.remove("managedFields");
+    }
 }
 
 /// `KIND NAME` or `KIND/NAME`.
@@ -86,6 +119,10 @@ pub(crate) fn target<'a>(
     if name.is_some_and(|name| name.contains('/')) {
         bail!("no name has a `/`: write KIND/NAME, and name the namespace with -n");
     }
+    ensure!(
+        name != Some(""),
+        "the name is empty; write KIND NAME or KIND/NAME"
+    );
     let known = || {
         sorts()
             .iter()
@@ -93,8 +130,7 @@ pub(crate) fn target<'a>(
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let resource = sorts()
-        .named(kind)
+    let resource = kind_named(kind)
         .with_context(|| format!("there is no kind `{kind}` here; known are {}", known()))?;
     Ok((resource, name))
 }
@@ -184,7 +220,6 @@ pub(crate) fn print(text: &str) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn an_object_is_named_in_either_way() {
@@ -202,20 +237,6 @@ mod tests {
             unknown.contains("nodes") && unknown.contains("pods"),
             "{unknown}"
         );
-    }
-
-    #[test]
-    fn a_json_path_prints_its_values_or_fails() {
-        let object = json!({ "urls": ["a", "b"], "count": 2 });
-        for (path, printed) in [
-            (".urls[1]", "b\n"),
-            (".urls[*]", "a b\n"),
-            (".urls", "[\"a\",\"b\"]\n"),
-            (".count", "2\n"),
-        ] {
-            assert_eq!(values_at(&object, path).unwrap(), printed);
-        }
-        assert!(values_at(&object, ".urls[2]").is_err());
     }
 
     #[test]

@@ -5,21 +5,28 @@ mod args;
 mod change;
 mod chaos;
 mod commit_log;
+mod completion;
 mod demo;
 mod describe;
 mod example;
 mod get;
 mod jsonpath;
 mod keys;
+mod label_selector;
 mod live;
 mod manifest;
 mod observe;
 mod plan;
 mod rollout;
+mod selection;
 mod table;
 mod tally;
+mod template;
 mod undo;
 mod up;
+mod version;
+mod wait;
+mod watch;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -28,7 +35,7 @@ use anyhow::Context;
 use clap::Parser;
 use quorate_local::{Control, StateDir, become_member, default_state_dir};
 
-use crate::args::{Command, LogsArgs, Quorate, StateArgs};
+use crate::args::{Command, DryRun, LogsArgs, Quorate, StateArgs};
 use commit_log::{TopicsArgs, log};
 
 fn main() -> ExitCode {
@@ -68,18 +75,21 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
             Command::Example(args) => example::example(&args),
             Command::Get(args) => get::get(&control(&state)?, args).await,
             Command::Describe(args) => describe::describe(&control(&state)?, args).await,
-            Command::Apply(args) => change::apply(&control(&state)?, &args).await,
-            Command::Plan(args) => {
-                let control = state_path(&state)?.exists().then(|| control(&state));
-                plan::plan(control.transpose()?.as_ref(), &args).await
+            Command::Apply(args) if args.dry_run == DryRun::Client => {
+                change::apply(optional_control(&state)?.as_ref(), &args).await
             }
+            Command::Apply(args) => change::apply(Some(&control(&state)?), &args).await,
+            Command::Plan(args) => plan::plan(optional_control(&state)?.as_ref(), &args).await,
             Command::Scale(args) => change::scale(&control(&state)?, &args).await,
             Command::Rollout(args) => rollout::rollout(&control(&state)?, args).await,
+            Command::Wait(args) => wait::wait(&control(&state)?, &args).await,
             Command::Delete(args) => change::delete(&control(&state)?, &args).await,
             Command::Logs(args) => logs(&control(&state)?, &args).await,
-            Command::Log(args) => log(control(&state), args).await,
+            Command::Kafka(args) => log(control(&state), args).await,
             Command::Chaos(args) => chaos::chaos(&control(&state)?, args).await,
             Command::Demo(args) => demo::demo(args).await,
+            Command::Version(args) => version::version(|| optional_control(&state), &args).await,
+            Command::Completion(args) => completion::completion(&args),
             Command::Launch { .. } => Ok(()),
         }
     })
@@ -111,6 +121,14 @@ fn control(state: &StateArgs) -> anyhow::Result<Control> {
         warn(&words);
     }
     Ok(Control::new(dir, warn))
+}
+
+/// `None` if the state folder does not exist.
+fn optional_control(state: &StateArgs) -> anyhow::Result<Option<Control>> {
+    state_path(state)?
+        .exists()
+        .then(|| control(state))
+        .transpose()
 }
 
 fn warn(words: &str) {

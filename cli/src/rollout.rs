@@ -1,9 +1,12 @@
 //! `quorate rollout`.
 
+mod restart;
+mod undo;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use quorate_local::{Control, ROLLOUT, Word};
+use quorate_local::{Control, ROLLOUT, ResourceType, Word};
 use serde_json::Value;
 
 use crate::args::{ObjectArgs, RolloutArgs, RolloutCommand};
@@ -18,6 +21,8 @@ pub(crate) async fn rollout(control: &Control, args: RolloutArgs) -> anyhow::Res
         RolloutCommand::Promote(object) => (Some(Word::Promote), object),
         RolloutCommand::Abort(object) => (Some(Word::Abort), object),
         RolloutCommand::Retry(object) => (Some(Word::Retry), object),
+        RolloutCommand::Restart(object) => return restart::restart(control, &object).await,
+        RolloutCommand::Undo(object) => return undo::undo(control, &object).await,
     };
     let mut status = look(control, &object).await?;
     if let Some(word) = word {
@@ -25,6 +30,28 @@ pub(crate) async fn rollout(control: &Control, args: RolloutArgs) -> anyhow::Res
     }
     println!("{}", told(&status));
     Ok(())
+}
+
+/// The kind, name and current state of a resource whose members the operator may restart.
+async fn unpaused<'a>(
+    control: &Control,
+    args: &'a ObjectArgs,
+) -> anyhow::Result<(&'static ResourceType, &'a str, Value)> {
+    let (resource, name) = one(&args.kind, args.name.as_deref())?;
+    ensure!(
+        resource.custom.is_some(),
+        "{} have no rollouts of their own; name one of the resources that `quorate get quorate` lists",
+        resource.plural
+    );
+    let object = control
+        .get(resource, Some(&args.namespace), Some(name))
+        .await?;
+    ensure!(
+        object["spec"]["paused"] != true,
+        "{}/{name} is paused; set spec.paused to false first",
+        resource.singular
+    );
+    Ok((resource, name, object))
 }
 
 async fn look(control: &Control, object: &ObjectArgs) -> anyhow::Result<Value> {

@@ -7,24 +7,36 @@ pub(crate) const GAP: usize = 3;
 
 /// Lines of aligned columns; an empty cell is shown as `-`.
 pub(crate) fn align(rows: &[Vec<String>]) -> Vec<String> {
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |column: usize| {
-        rows.iter()
-            .filter_map(|row| row.get(column))
-            .map(|cell| cell.chars().count().max(1))
-            .max()
-            .unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..columns).map(width).collect();
-    let line = |row: &Vec<String>| {
-        let cells = row
-            .iter()
-            .zip(&widths)
-            .map(|(cell, width)| format!("{:<width$}", if cell.is_empty() { "-" } else { cell }));
-        let cells = cells.collect::<Vec<_>>();
-        cells.join(&" ".repeat(GAP)).trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
+    Widths::default().align(rows)
+}
+
+/// Column widths of a table that is printed in batches. They only grow.
+#[derive(Debug, Default)]
+pub(crate) struct Widths(Vec<usize>);
+
+impl Widths {
+    /// Whether no row was aligned yet.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Aligns the rows with each other and with the earlier batches.
+    pub fn align(&mut self, rows: &[Vec<String>]) -> Vec<String> {
+        for row in rows {
+            self.0.resize(self.0.len().max(row.len()), 1);
+            for (width, cell) in self.0.iter_mut().zip(row) {
+                *width = cell.chars().count().max(*width);
+            }
+        }
+        let line = |row: &Vec<String>| {
+            let cells = row.iter().zip(&self.0).map(|(cell, width)| {
+                format!("{:<width$}", if cell.is_empty() { "-" } else { cell })
+            });
+            let cells = cells.collect::<Vec<_>>();
+            cells.join(&" ".repeat(GAP)).trim_end().to_owned()
+        };
+        rows.iter().map(line).collect()
+    }
 }
 
 /// How long ago a time was, as kubectl says it.

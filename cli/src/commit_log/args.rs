@@ -1,4 +1,4 @@
-//! What `quorate log` takes.
+//! What `quorate kafka` takes.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `quorate log groups` and `lag`: who reads what, and how far.
+//! `quorate kafka groups` and `lag`: who reads what, and how far.
 
 use std::collections::BTreeMap;
 

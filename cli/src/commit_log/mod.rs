@@ -1,4 +1,4 @@
-//! `quorate log`: topics from a terminal. It speaks Kafka's protocol as any client does, and so also with Kafka itself.
+//! `quorate kafka`: topics from a terminal. It speaks Kafka's protocol as any client does, and so also with Kafka itself.
 
 mod args;
 pub(crate) mod client;

@@ -1,4 +1,4 @@
-//! `quorate log topics`, `tail` and `verify`: what is in topics.
+//! `quorate kafka topics`, `tail` and `verify`: what is in topics.
 
 use std::io::Write;
 

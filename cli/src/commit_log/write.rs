@@ -1,4 +1,4 @@
-//! `quorate log produce`: each line is there once, whatever becomes of brokers meanwhile.
+//! `quorate kafka produce`: each line is there once, whatever becomes of brokers meanwhile.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, stdin};

@@ -7,5 +7,6 @@ mod failures;
 mod fixture;
 mod folders;
 mod keys;
+mod kubectl;
 mod manifests;
 mod supervision;

@@ -360,6 +360,10 @@ mod tests {
     }
 
     impl AnyDesired for Deletes {
+        fn undo_patch(&self) -> Option<Value> {
+            None
+        }
+
         fn metadata(&self) -> &ObjectMeta {
             &self.0
         }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quorate_plan::{AnyDesired, Stage};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::difference::Difference;
 use crate::fields::audit;
 use crate::host::env;
 use crate::limits::check;
 use crate::node::Node;
-use crate::ownership::merged;
+use crate::ownership::{merge_patch, merged};
 use crate::resources::{ResourceType, Sorts, Writers};
 use crate::store::{ObjectKey, StoreError};
 
@@ -171,15 +171,15 @@ pub fn scale(
     })
 }
 
-/// Sets annotations of an object, whatever files say of it; a null takes one away.
+/// Applies a JSON merge patch to an object.
 ///
 /// # Errors
-/// When there is no such object, or they are no texts.
-pub(crate) fn annotate(
+/// When there is no such object, or the result is not valid.
+pub(crate) fn patch(
     node: &Node,
     resource: &ResourceType,
     key: &ObjectKey,
-    annotations: &Map<String, Value>,
+    patch: &Value,
 ) -> Result<Value, StoreError> {
     settle(true, || {
         let old = node
@@ -187,12 +187,7 @@ pub(crate) fn annotate(
             .get(key)
             .ok_or_else(|| StoreError::NotFound(key.clone()))?;
         let mut new = old.clone();
-        for (name, value) in annotations {
-            new["metadata"]["annotations"][name] = value.clone();
-        }
-        if let Some(annotations) = new["metadata"]["annotations"].as_object_mut() {
-            annotations.retain(|_, value| !value.is_null());
-        }
+        merge_patch(&mut new, patch);
         node.store
             .replace(&resource.plural, admit(resource, &new, Some(&old))?)
     })

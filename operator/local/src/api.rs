@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::admission::{Applied, Outcome, annotate, apply, scale};
+use crate::admission::{Applied, Outcome, apply, patch, scale};
 use crate::logs;
 use crate::node::Node;
 use crate::resources::{ResourceType, Writers};
@@ -28,6 +28,9 @@ const MAX_BODY_BYTES: usize = 8 << 20;
 
 /// The type of a patch that names only what changes.
 pub(crate) const MERGE: &str = "application/merge-patch+json";
+
+/// Where `quorate up` reports its version, as an API server does.
+pub(crate) const VERSION_PATH: &str = "/version";
 
 /// Serves the control socket until it is dropped.
 pub(crate) async fn serve(listener: UnixListener, node: Arc<Node>) {
@@ -80,6 +83,10 @@ async fn answer(
     Query(parameters): Query<Parameters>,
     body: Bytes,
 ) -> Response {
+    if method == Method::GET && uri.path() == VERSION_PATH {
+        let version = concat!("v", env!("CARGO_PKG_VERSION"));
+        return axum::Json(json!({ "gitVersion": version })).into_response();
+    }
     let mut sorts = node.store.sorts.iter();
     let found = sorts.find_map(|resource| Some((resource, target(resource, uri.path())?)));
     let Some((resource, target)) = found else {
@@ -232,22 +239,23 @@ fn is_merge(headers: &HeaderMap) -> bool {
     kind.is_some_and(|kind| kind == MERGE)
 }
 
-/// A merge patch, of annotations alone: everything else is said by whole documents.
+/// A merge patch of the annotations or of the spec.
 fn merge(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
     if let Some(refused) = is_own(resource) {
         return refused;
     }
     let merged = key(target).and_then(|key| {
-        let patch: Value = serde_json::from_slice(body)
+        let changes: Value = serde_json::from_slice(body)
             .map_err(|error| StoreError::Invalid(format!("the body is no JSON: {error}")))?;
-        let annotations = patch["metadata"]["annotations"].as_object();
-        let alone = json!({ "metadata": { "annotations": annotations } });
-        match annotations.filter(|_| patch == alone) {
-            Some(annotations) => annotate(node, resource, &key, annotations),
-            None => Err(StoreError::Invalid(
-                "a merge patch changes metadata.annotations, and nothing else".to_owned(),
-            )),
+        let annotations = changes["metadata"]["annotations"].as_object();
+        if changes != json!({ "metadata": { "annotations": annotations } })
+            && changes != json!({ "spec": changes["spec"] })
+        {
+            return Err(StoreError::Invalid(
+                "a merge patch changes either metadata.annotations or spec".to_owned(),
+            ));
         }
+        patch(node, resource, &key, &changes)
     });
     match merged {
         Ok(object) => axum::Json(object).into_response(),

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use tokio::net::UnixStream;
 
 use crate::admission::Applied;
-use crate::api::MERGE;
+use crate::api::{MERGE, VERSION_PATH};
 use crate::difference::Difference;
 use crate::node::CLUSTER_DOMAIN;
 use crate::resources::{ResourceType, sorts};
@@ -102,6 +102,30 @@ impl Control {
             .map(|(_, object)| object)
     }
 
+    /// One object, or `None` if it does not exist.
+    ///
+    /// # Errors
+    /// See [`ControlError`].
+    pub async fn find(
+        &self,
+        resource: &ResourceType,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<Value>, ControlError> {
+        match self.get(resource, Some(namespace), Some(name)).await {
+            Err(ControlError::Refused { code: 404, .. }) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// The version of the running `up`, as `{"gitVersion": "v1.2.3"}`.
+    ///
+    /// # Errors
+    /// See [`ControlError`]; 404 from a release that does not report it.
+    pub async fn version(&self) -> Result<Value, ControlError> {
+        Ok(self.json(Method::GET, VERSION_PATH, None).await?.1)
+    }
+
     /// Whom clients of a resource are to trust, and a name that its members' certificate has; nothing, if they have none.
     ///
     /// # Errors
@@ -140,14 +164,7 @@ impl Control {
     pub async fn apply(&self, document: &Value) -> Result<(Applied, Difference), ControlError> {
         let resource = sorts().writable(document)?;
         let key = ObjectKey::of(&resource.plural, document)?;
-        let before = match self
-            .get(resource, Some(&key.namespace), Some(&key.name))
-            .await
-        {
-            Ok(before) => Some(before),
-            Err(ControlError::Refused { code: 404, .. }) => None,
-            Err(error) => return Err(error),
-        };
+        let before = self.find(resource, &key.namespace, &key.name).await?;
         let path = format!("{}/{}", resource.path(Some(&key.namespace)), key.name);
         let (status, after) = self
             .json(Method::PATCH, &path, Some((JSON, document)))
@@ -215,6 +232,26 @@ impl Control {
         let body = Some((MERGE, &patch));
         let answer = self.json(Method::PATCH, &path, body).await;
         answer.map(|(_, object)| object)
+    }
+
+    /// Applies a JSON merge patch to the spec of a resource, and returns what changed.
+    ///
+    /// # Errors
+    /// See [`ControlError`]; 422 when the result is not valid.
+    pub async fn patch_spec(
+        &self,
+        resource: &ResourceType,
+        namespace: &str,
+        name: &str,
+        patch: &Value,
+    ) -> Result<Difference, ControlError> {
+        let before = self.get(resource, Some(namespace), Some(name)).await?;
+        let path = format!("{}/{name}", resource.path(Some(namespace)));
+        let patch = json!({ "spec": patch });
+        let (_, after) = self
+            .json(Method::PATCH, &path, Some((MERGE, &patch)))
+            .await?;
+        Ok(Difference::between(resource, &before, &after))
     }
 
     /// Deletes an object.

@@ -70,6 +70,11 @@ fn paths(value: &Value) -> Value {
         .into()
 }
 
+/// Applies a JSON merge patch (RFC 7386). Field ownership does not change.
+pub(crate) fn merge_patch(object: &mut Value, patch: &Value) {
+    merge(object, patch, &Value::Null);
+}
+
 fn merge(live: &mut Value, wanted: &Value, before: &Value) {
     let (Value::Object(fields), Value::Object(wanted)) = (&mut *live, wanted) else {
         *live = without_nulls(wanted);

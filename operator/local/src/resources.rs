@@ -3,8 +3,10 @@
 use std::sync::LazyLock;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::JSONSchemaProps;
-use quorate_plan::{AnyKind, Registry, kinds};
+use quorate_plan::{AnyKind, Registry, Rejected, kinds};
 use serde_json::Value;
+
+use crate::host::env;
 
 /// A sort of object.
 pub struct ResourceType {
@@ -110,6 +112,17 @@ impl ResourceType {
     #[must_use]
     pub fn certificates(&self, resource: &Value) -> Option<String> {
         self.custom?.certificates(resource)
+    }
+
+    /// The JSON merge patch of a custom resource's spec that rolls back to the previous revision, if one is recorded.
+    ///
+    /// # Errors
+    /// When the resource is not valid.
+    pub fn undo_patch(&self, resource: &Value) -> Result<Option<Value>, Rejected> {
+        let desired = self.custom.map(|kind| kind.validate(resource, &env()));
+        Ok(desired
+            .transpose()?
+            .and_then(|desired| desired.undo_patch()))
     }
 
     /// A custom resource's status without what only somebody who looked can know.

@@ -144,8 +144,8 @@ fn with_certificates_clients_speak_tls() -> Result<()> {
     let log = Log::start(path(&file)?, folder)?;
     log.wait_tried()?;
     let read = log.paste(&[
-        "seq 0 8 | quorate log produce lines",
-        "quorate log tail lines --all | sort -n",
+        "seq 0 8 | quorate kafka produce lines",
+        "quorate kafka tail lines --all | sort -n",
     ])?;
     ensure!(read == numbers(0..9), "{read:?}");
     Ok(())

@@ -112,7 +112,7 @@ fn unread(report: &Report) -> Option<MemberProblem> {
     };
     Some(MemberProblem {
         code: PARTITIONS_UNREAD.into(),
-        message: format!("{first}{more}: `quorate log groups` tells what such groups are at"),
+        message: format!("{first}{more}: `quorate kafka groups` tells what such groups are at"),
     })
 }
 

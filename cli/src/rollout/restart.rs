@@ -1,0 +1,22 @@
+//! `quorate rollout restart`. Like kubectl it only annotates the pod template, so the operator restarts the members as in any
+//! rolling upgrade.
+
+use jiff::Timestamp;
+use quorate_local::Control;
+use serde_json::json;
+
+use super::unpaused;
+use crate::args::ObjectArgs;
+use crate::get::print;
+
+const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+
+pub(super) async fn restart(control: &Control, args: &ObjectArgs) -> anyhow::Result<()> {
+    let (resource, name, _) = unpaused(control, args).await?;
+    let annotations = json!({ RESTARTED_AT: Timestamp::now().to_string() });
+    let patch = json!({ "podOverrides": { "metadata": { "annotations": annotations } } });
+    control
+        .patch_spec(resource, &args.namespace, name, &patch)
+        .await?;
+    print(&format!("{}/{name} restarted\n", resource.singular))
+}

@@ -1,0 +1,28 @@
+//! `quorate rollout undo`. It only restores the previous revision in the spec, so the operator rolls it out as any other
+//! change.
+
+use anyhow::Context;
+use quorate_local::Control;
+
+use super::unpaused;
+use crate::args::ObjectArgs;
+use crate::change::tell;
+
+pub(super) async fn undo(control: &Control, args: &ObjectArgs) -> anyhow::Result<()> {
+    let (resource, name, object) = unpaused(control, args).await?;
+    let label = format!("{}/{name}", resource.singular);
+    let patch = resource.undo_patch(&object)?.with_context(|| {
+        format!("{label} has no earlier revision that was Ready; apply the manifest that you want instead")
+    })?;
+    let patched = control.patch_spec(resource, &args.namespace, name, &patch);
+    let difference = patched
+        .await
+        .with_context(|| format!("cannot roll {label} back"))?;
+    // Two revisions can differ only in a field that a newer release added with its default.
+    match difference.is_empty() {
+        true => println!("{label} skipped rollback (the spec already matches)"),
+        false => println!("{label} rolled back"),
+    }
+    tell(&difference);
+    Ok(())
+}

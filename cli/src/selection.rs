@@ -1,0 +1,124 @@
+//! The objects that a command line selects: `KIND[,KIND] [NAME...]` or `KIND/NAME...`, and a label selector.
+
+use anyhow::{Result, ensure};
+use quorate_local::{Control, ControlError, ResourceType, sorts};
+use serde_json::Value;
+
+use crate::get::target;
+use crate::label_selector::LabelSelector;
+
+/// The built-in kinds that `all` includes, as on Kubernetes.
+const ALL_BUILT_IN: [&str; 3] = ["pods", "services", "statefulsets"];
+
+/// One object, or the objects of one kind.
+#[derive(Debug)]
+pub(crate) struct Query<'a> {
+    pub resource: &'static ResourceType,
+    /// `None` is every namespace.
+    pub namespace: Option<&'a str>,
+    pub name: Option<&'a str>,
+    pub selector: Option<&'a LabelSelector>,
+}
+
+impl Query<'_> {
+    /// The matching objects. A named object that does not exist yields none.
+    pub async fn list(&self, control: &Control) -> Result<Vec<Value>, ControlError> {
+        if let (Some(namespace), Some(name)) = (self.namespace, self.name) {
+            let found = control.find(self.resource, namespace, name).await?;
+            return Ok(Vec::from_iter(found));
+        }
+        let mut list = control.get(self.resource, self.namespace, None).await?;
+        let items = list["items"].as_array_mut().map(std::mem::take);
+        let mut items = items.unwrap_or_default();
+        items.retain(|item| self.selector.is_none_or(|selector| selector.matches(item)));
+        Ok(items)
+    }
+
+    /// The error message for a query without a match.
+    pub fn not_found(&self) -> String {
+        let plural = &self.resource.plural;
+        match (self.namespace, self.name) {
+            (Some(namespace), Some(name)) => format!("{plural} {namespace}/{name} not found"),
+            _ => format!("no matching {plural} found"),
+        }
+    }
+}
+
+/// Parses the positional arguments. Either all of the queries have a name or none has.
+pub(crate) fn queries<'a>(
+    first: &'a str,
+    rest: &'a [String],
+    namespace: Option<&'a str>,
+    selector: Option<&'a LabelSelector>,
+) -> Result<Vec<Query<'a>>> {
+    let rest = rest.iter().map(String::as_str);
+    let mut targets = Vec::new();
+    if first.contains('/') {
+        for word in [first].into_iter().chain(rest) {
+            ensure!(word.contains('/'), "write KIND NAME or KIND/NAME, not both");
+            targets.push(target(word, None)?);
+        }
+    } else {
+        for kind in kinds(first) {
+            if rest.len() == 0 {
+                targets.push(target(kind, None)?);
+            }
+            for name in rest.clone() {
+                targets.push(target(kind, Some(name))?);
+            }
+        }
+    }
+    if targets.iter().any(|(_, name)| name.is_some()) {
+        ensure!(selector.is_none(), "give names or --selector, not both");
+        ensure!(
+            namespace.is_some(),
+            "a name cannot be looked up in all namespaces; use -n instead of -A"
+        );
+    }
+    let queries = targets.into_iter().map(|(resource, name)| Query {
+        resource,
+        namespace,
+        name,
+        selector,
+    });
+    Ok(queries.collect())
+}
+
+/// Splits a list of kinds, and expands the categories `quorate` and `all`.
+fn kinds(list: &str) -> Vec<&str> {
+    let custom = || {
+        let custom = sorts().iter().filter(|resource| resource.custom.is_some());
+        custom.map(|resource| resource.plural.as_str())
+    };
+    let expanded = list.split(',').flat_map(|kind| match kind {
+        "quorate" => custom().collect(),
+        "all" => custom().chain(ALL_BUILT_IN).collect(),
+        kind => vec![kind],
+    });
+    let mut kinds = Vec::new();
+    for kind in expanded {
+        let kind = sorts().named(kind).map_or(kind, |found| &found.plural);
+        if !kinds.contains(&kind) {
+            kinds.push(kind);
+        }
+    }
+    kinds
+}
+
+/// The name that `-o name` prints, such as `pod/a` or `statefulset.apps/a`.
+pub(crate) fn qualified_name(resource: &ResourceType, object: &Value) -> String {
+    let name = object["metadata"]["name"].as_str().unwrap_or_default();
+    match resource.api_version.split_once('/') {
+        Some((group, _)) => format!("{}.{group}/{name}", resource.singular),
+        None => format!("{}/{name}", resource.singular),
+    }
+}
+
+/// Finds a kind by its name, with or without its API group.
+pub(crate) fn kind_named(name: &str) -> Option<&'static ResourceType> {
+    let Some((kind, group)) = name.split_once('.') else {
+        return sorts().named(name);
+    };
+    let found = sorts().named(kind)?;
+    (found.api_version.split_once('/')?.0 == group).then_some(found)
+}

@@ -1,0 +1,120 @@
+//! Revision history for `quorate rollout undo`: the last spec that was Ready, and the revision before it.
+
+use quorate_api::Status;
+use serde_json::{Map, Value};
+
+/// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
+/// without a restart. An automatic rollback keeps the same settings.
+const UNVERSIONED: [&str; 12] = [
+    "members",
+    "brokers",
+    "shards",
+    "replicas",
+    "mode",
+    "storage",
+    "service",
+    "slo",
+    "rollout",
+    "paused",
+    "rules",
+    "hotKeyRequests",
+];
+
+/// Records a spec with which the resource is Ready. If it is a new revision, the former one becomes the previous one.
+pub(crate) fn record(spec: &Value, status: &mut Status) {
+    let text = spec.to_string();
+    if status.stable_spec.as_ref() == Some(&text) {
+        return;
+    }
+    let former = status.stable_spec.replace(text);
+    if let Some(former) = former.as_deref().and_then(parse)
+        && former != revision(spec)
+    {
+        status.previous_spec = Some(former.to_string());
+    }
+}
+
+/// The JSON merge patch that returns a resource's spec to its last Ready revision, or to the previous revision if the spec
+/// is the last Ready one. `None` if there is no such revision.
+pub(crate) fn undo_patch(resource: &Value) -> Option<Value> {
+    let current = revision(&resource["spec"]);
+    let recorded = ["stableSpec", "previousSpec"].into_iter();
+    let mut recorded = recorded.filter_map(|field| parse(resource["status"][field].as_str()?));
+    let target = recorded.find(|revision| *revision != current)?;
+    Some(merge_patch(&current, &target))
+}
+
+fn parse(spec: &str) -> Option<Value> {
+    Some(revision(&serde_json::from_str(spec).ok()?))
+}
+
+fn revision(spec: &Value) -> Value {
+    let mut fields = spec.as_object().cloned().unwrap_or_default();
+    fields.retain(|name, _| !UNVERSIONED.contains(&name.as_str()));
+    Value::Object(fields)
+}
+
+/// The RFC 7386 patch that turns `from` into `to`.
+fn merge_patch(from: &Value, to: &Value) -> Value {
+    let (Some(old), Some(new)) = (from.as_object(), to.as_object()) else {
+        return to.clone();
+    };
+    let names = old.keys().chain(new.keys());
+    let changed = names.filter(|name| from[name] != to[name]);
+    let patches = changed.map(|name| (name.clone(), merge_patch(&from[name], &to[name])));
+    Value::Object(patches.collect::<Map<_, _>>())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The patch for a resource that was Ready with each of `ready` in turn, and now has `spec`.
+    fn undo(ready: &[Value], spec: &Value) -> Option<Value> {
+        let mut status = Status::default();
+        ready.iter().for_each(|spec| record(spec, &mut status));
+        undo_patch(&json!({ "spec": spec, "status": status }))
+    }
+
+    #[test]
+    fn undo_returns_to_the_last_ready_revision_or_the_one_before() {
+        let [a, b, c] = ["a", "b", "c"].map(|image| json!({ "image": image }));
+        assert_eq!(undo(&[], &a), None);
+        assert_eq!(undo(&[a.clone(), a.clone()], &a), None);
+        assert_eq!(undo(&[a.clone(), b.clone()], &b), Some(a.clone()));
+        assert_eq!(undo(&[a.clone(), b.clone()], &c), Some(b.clone()));
+        assert_eq!(undo(&[a.clone(), b.clone(), a.clone()], &a), Some(b));
+    }
+
+    #[test]
+    fn scaling_is_no_revision_and_added_fields_are_removed() {
+        let first = json!({ "members": 3, "limits": { "a": 1, "b": 1 } });
+        let second = json!({ "members": 3, "limits": { "a": 2, "b": 1 }, "image": "b" });
+        let mut scaled = second.clone();
+        scaled["members"] = json!(5);
+        assert_eq!(
+            undo(&[first, second, scaled.clone()], &scaled),
+            Some(json!({ "limits": { "a": 1 }, "image": null }))
+        );
+    }
+
+    #[test]
+    fn the_size_of_every_kind_is_unversioned() {
+        for kind in crate::kinds() {
+            for version in kind.crd().spec.versions {
+                let path = version
+                    .subresources
+                    .unwrap()
+                    .scale
+                    .unwrap()
+                    .spec_replicas_path;
+                assert!(
+                    UNVERSIONED.contains(&path.trim_start_matches(".spec.")),
+                    "{path}"
+                );
+            }
+        }
+    }
+}
