@@ -80,14 +80,50 @@ fn promtool_sees_each_alert_when_it_is_due_and_only_then() {
 fn panels(dashboard: &Dashboard) -> String {
     let dashboard = serde_json::to_value(dashboard).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
-    let targets = panels.flat_map(|panel| panel["targets"].as_array().unwrap());
-    let queries = targets.map(|target| target["expr"].clone());
+    let targets = panels.filter_map(|panel| panel["targets"].as_array());
+    let queries = targets.flatten().map(|target| {
+        let query = target["expr"].as_str().unwrap();
+        Value::from(query.replace("$__rate_interval", "1m"))
+    });
     let queries = queries.chain([BUDGETS_LEFT, BUDGETS_BURNING].map(Value::from));
     let rules = queries.enumerate();
     let rules = rules.map(|(at, query)| json!({ "record": format!("panel:{at}"), "expr": query }));
     let rules: Vec<_> = rules.collect();
     assert!(!rules.is_empty());
     json!({ "groups": [{ "name": "panels", "rules": rules }] }).to_string()
+}
+
+#[test]
+fn every_alert_is_linked_from_a_panel() {
+    for (name, slo) in promises() {
+        let dashboard = match name.as_str() {
+            "operator" => watched::dashboard(""),
+            _ => slo.dashboard(""),
+        };
+        let text = serde_json::to_string(&dashboard).unwrap();
+        for alert in alerts(&slo) {
+            let runbook = &alert.annotations["runbook"];
+            assert!(text.contains(runbook), "{name}: no panel links {runbook}");
+        }
+    }
+}
+
+#[test]
+fn dashboards_query_only_metrics_that_the_kind_exports() {
+    let surface = crate::root().unwrap().join("docs/reference/surface.txt");
+    let surface = fs::read_to_string(surface).unwrap();
+    let promises = promises();
+    for kind in quorate_plan::kinds() {
+        let app = kind.marks().app;
+        let queries = panels(&promises[app].dashboard(""));
+        let words = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        let metrics: BTreeSet<_> = words.filter(|word| word.starts_with("quorate_")).collect();
+        assert!(metrics.len() > 5, "{app}: {metrics:?}");
+        for metric in metrics {
+            let entry = format!("\nmetric {app} {} ", metric.trim_end_matches("_bucket"));
+            assert!(surface.contains(&entry), "{app} does not export {metric}");
+        }
+    }
 }
 
 fn promtool(command: &[&str], files: &[String]) {

@@ -53,6 +53,7 @@ async fn what_is_wrong_with_a_change_is_named() {
         ("leader", json!({"too": "x"}), "too"),
         ("leader", json!({"to": "x"}), "to"),
         ("set-aside", json!({"incarnation": "x"}), "incarnation"),
+        ("quarantine", json!({"incarnation": "x"}), "incarnation"),
         (
             "members/00000000000000ff/remove",
             json!({}),

@@ -58,6 +58,7 @@ async fn any_member_serves_any_request() {
         "quorate_group_log_bytes",
         "quorate_group_leader_changes_total",
         "quorate_group_groups_led",
+        "quorate_group_term",
         "quorate_group_peer_messages_received_total",
         "quorate_group_peer_connections_total",
         "quorate_build_info{kind=\"RaftCluster\",",

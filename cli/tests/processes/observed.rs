@@ -135,7 +135,7 @@ fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
 
     up.wait("people see what is left of the budgets", DEADLINE, || {
         let resource = up.get("raftclusters", "demo")?;
-        Ok(resource["status"]["budgetLeft"].is_string())
+        Ok(resource["status"]["errorBudgetRemaining"].is_string())
     })?;
 
     let read = |name: &str| -> Result<Value> {
@@ -247,9 +247,12 @@ fn empty(observed: &Path) -> Result<Vec<String>> {
         let [namespace, name] = ["namespace", "name"].map(|field| resource[field].as_str());
         let (namespace, name) = namespace.zip(name).context("a name")?;
         let panels = resource["panels"].as_array().context("panels")?.iter();
+        // These panels need a feature that the examples do not use. They say so themselves.
+        let panels = panels.filter(|panel| panel["fieldConfig"]["defaults"]["noValue"].is_null());
         for target in panels.flat_map(|panel| panel["targets"].as_array().into_iter().flatten()) {
             let query = target["expr"].as_str().context("a query")?;
             let query = query
+                .replace("$__rate_interval", "1m")
                 .replace("$namespace", namespace)
                 .replace("$name", name);
             let found = asked(OBSERVER, "query", &[("query", &query)])?;

@@ -1,6 +1,6 @@
-//! What people should know of the operator itself: alerts and plots of what it counts.
+//! The operator's own alerts and dashboard.
 
-use quorate_plan::slo::{Alarm, Dashboard, Panel, Series, Severity, Slo, When};
+use quorate_plan::slo::{Alarm, Dashboard, Panel, Section, Series, Severity, Slo, When};
 
 use crate::manifests::{NAME, NAMESPACE};
 
@@ -20,17 +20,18 @@ pub fn slo() -> Slo {
     let alarms = vec![
         alarm(
             "QuorateOperatorGone",
+            // The older name of `quorate_operator_is_leader`: operators of every version export it.
             Series::of("quorate_operator_leads"),
             When::NoneAbove(0),
             5,
-            "none works: resources serve on, and nothing repairs, scales or upgrades them",
+            "no operator holds the leader lease. Resources keep serving but are not repaired, scaled or upgraded",
         ),
         alarm(
             "QuorateOperatorFails",
             rounds.with("result", &["denied", "foreign", "refused", "unavailable"]),
             When::Counts,
             15,
-            "again and again it cannot do what resources need; its log and their conditions say why",
+            "reconciles have been failing for 15 minutes. Check the operator's log and the resources' conditions",
         ),
         Alarm {
             by: &["resource"],
@@ -39,86 +40,111 @@ pub fn slo() -> Slo {
                 Series::of("quorate_operator_rollout_asks"),
                 When::Above(0),
                 1,
-                "the upgrade of the resource in its label goes no further before somebody says how: it is paused, could not be judged, or was taken back",
+                "a rollout is paused, inconclusive or rolled back, and needs a decision. The resource label names it",
             )
         },
     ];
     Slo::of_deployment("Operator", NAMESPACE, NAME, alarms)
 }
 
-/// Its plots, with a description of them.
+/// The operator's dashboard.
 pub fn dashboard(description: &str) -> Dashboard {
-    let panel = |title: &str, unit, queries: &[(&str, &str)], alerts: &[&'static str]| Panel {
-        title: title.into(),
-        unit,
-        queries: queries
-            .iter()
-            .map(|(query, legend)| ((*query).to_owned(), (*legend).to_owned()))
-            .collect(),
-        alerts: alerts.into(),
+    let rate = |labels: &str, counter: &str| {
+        format!("sum by ({labels}) (rate({counter}[$__rate_interval]))")
     };
-    let fails = ["QuorateOperatorFails"];
-    let panels = vec![
-        panel(
-            "Who works",
+    let recent =
+        |labels: &str, counter: &str| format!("sum by ({labels}) (increase({counter}[5m]))");
+    let durations = rate(
+        "le, kind",
+        "quorate_operator_reconcile_duration_seconds_bucket",
+    );
+    let reconciles = vec![
+        Panel::stat(
+            "Leader",
             "short",
-            &[("quorate_operator_leads", "{{pod}}")],
-            &["QuorateOperatorGone"],
-        ),
-        panel(
-            "Rounds, by their result",
-            "ops",
-            &[(
-                "sum by (result) (rate(quorate_operator_reconcile_duration_seconds_count[5m]))",
+            "The operator that holds the leader election lease.",
+        )
+        .query("max by (pod) (quorate_operator_leads) > 0", "{{pod}}")
+        .showing_name()
+        .alerts(&["QuorateOperatorGone"]),
+        Panel::stat(
+            "Rollouts awaiting a decision",
+            "short",
+            "Rollouts that are paused, inconclusive or rolled back.",
+        )
+        .query("count(quorate_operator_rollout_asks > 0) or vector(0)", "")
+        .bad_from(1.0, 10.0),
+        Panel::chart("Reconcile rate", "ops", "Reconciles per second, by result.")
+            .query(
+                rate(
+                    "result",
+                    "quorate_operator_reconcile_duration_seconds_count",
+                ),
                 "{{result}}",
-            )],
-            &fails,
-        ),
-        panel(
-            "99 of 100 rounds take",
+            )
+            .alerts(&["QuorateOperatorFails"]),
+        Panel::chart(
+            "Reconcile latency (p99)",
             "s",
-            &[(
-                "histogram_quantile(0.99, sum by (le, kind) (rate(quorate_operator_reconcile_duration_seconds_bucket[5m])))",
-                "{{kind}}",
-            )],
-            &[],
-        ),
-        panel(
-            "Upgrades that wait for somebody",
-            "short",
-            &[("quorate_operator_rollout_asks", "{{resource}}")],
-            &["QuorateRolloutAsks"],
-        ),
-        panel(
-            "Done, not done, and put back, in 5 minutes",
-            "short",
-            &[
-                (
-                    "sum by (kind, action) (increase(quorate_operator_actions_total[5m]))",
-                    "{{kind}}: {{action}}",
-                ),
-                (
-                    "sum by (kind, refusal) (increase(quorate_operator_refusals_total[5m]))",
-                    "{{kind}}: not done, {{refusal}}",
-                ),
-                (
-                    "sum by (object, drift) (increase(quorate_operator_drift_total[5m]))",
-                    "{{object}}: {{drift}}, put back",
-                ),
-            ],
-            &[],
-        ),
-        panel(
-            "Requests to the API server",
+            "Duration of one reconcile, by kind.",
+        )
+        .query(format!("histogram_quantile(0.99, {durations})"), "{{kind}}"),
+        Panel::chart(
+            "API server requests",
             "reqps",
-            &[(
-                "sum by (verb, resource) (rate(quorate_operator_api_requests_total[5m]))",
-                "{{verb}} {{resource}}",
-            )],
-            &fails,
-        ),
+            "Requests to the Kubernetes API server.",
+        )
+        .query(
+            rate("verb, resource", "quorate_operator_api_requests_total"),
+            "{{verb}} {{resource}}",
+        )
+        .alerts(&["QuorateOperatorFails"]),
     ];
-    Dashboard::new("operator", "the operator", description, panels)
+    let changes = vec![
+        Panel::chart(
+            "Actions (5m)",
+            "short",
+            "Actions that the operator carried out.",
+        )
+        .query(
+            recent("kind, action", "quorate_operator_actions_total"),
+            "{{kind}} {{action}}",
+        )
+        .when_empty("No actions"),
+        Panel::chart(
+            "Blocked actions (5m)",
+            "short",
+            "Disruptive actions that a safety check blocked, by reason.",
+        )
+        .query(
+            recent("kind, refusal", "quorate_operator_refusals_total"),
+            "{{kind}} {{refusal}}",
+        )
+        .when_empty("No blocked actions"),
+        Panel::chart(
+            "Drift corrections (5m)",
+            "short",
+            "Owned objects that were restored after an outside edit or deletion.",
+        )
+        .query(
+            recent("object, drift", "quorate_operator_drift_total"),
+            "{{object}} {{drift}}",
+        )
+        .when_empty("No drift"),
+        Panel::chart(
+            "Rollouts awaiting a decision",
+            "short",
+            "1 while the resource's rollout needs a decision.",
+        )
+        .query("quorate_operator_rollout_asks", "{{resource}}")
+        .when_empty("None")
+        .alerts(&["QuorateRolloutAsks"]),
+    ];
+    let sections = vec![
+        Section::new("Reconciles", reconciles),
+        Section::new("Changes", changes),
+    ];
+    Dashboard::new("operator", "operator", description, sections)
 }
 
 #[cfg(test)]

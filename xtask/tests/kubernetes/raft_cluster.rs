@@ -268,7 +268,11 @@ fn a_paused_operator_is_succeeded(demo: &Demo, load: &Load) -> Result<()> {
         signal(pid, Signal::CONT)?;
         wait("the operator that was paused waits", || {
             let metrics = metrics(&demo.cluster, &paused)?;
-            Ok(metrics.contains("quorate_operator_leads 0").then_some(()))
+            let lines = ["quorate_operator_is_leader 0", "quorate_operator_leads 0"];
+            Ok(lines
+                .iter()
+                .all(|line| metrics.contains(line))
+                .then_some(()))
         })?;
         demo.wait_ready()?;
         ensure!(lease_holder(&demo.cluster)? != paused, "{paused} leads");

@@ -1,4 +1,4 @@
-//! What clients may count on.
+//! Service level objectives: `spec.slo`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -8,47 +8,46 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, attach};
 
-/// Of a smaller one too much may fail: nothing could burn the budget so fast that somebody is called.
+/// Below 95%, not even a total outage burns the error budget fast enough to page reliably.
 pub const SHARE: Rule = (
     "self.matches('^9[5-9]([.][0-9]{1,3})?%$')",
     "a share of requests must be 95% to 99.999%, as 99.9%",
 );
 
-/// What clients may count on, over all members. Prometheus tells when so much fails, or is slow, that the budget for it would
-/// be gone early.
+/// Service level objectives across all members. Alerts fire when errors or slow requests burn the error budget too fast.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Slo {
-    /// How many of the requests of each class are served. What is wrong with a request itself is no failure.
+    /// Target share of successful requests in each class. Client errors do not count as failures.
     pub availability: Share,
-    /// How many of them are answered within `withinMs`.
+    /// Target share of requests served within `withinMs`.
     pub latency: Share,
-    /// How long an answer may take, in milliseconds. Members count in steps that double: the next one above is meant.
+    /// Latency threshold in milliseconds. It is rounded up to the next histogram bucket; buckets double in size.
     #[schemars(range(min = 1, max = 1000))]
     pub within_ms: i64,
-    /// What is else for single classes of requests, as `write: {withinMs: 250}`.
+    /// Overrides per request class, such as `write: {withinMs: 250}`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 8))]
     pub classes: BTreeMap<String, ClassSlo>,
-    /// For how many days the budget is.
+    /// Length of the error budget window, in days.
     #[schemars(range(min = 7, max = 90))]
     pub window_days: i64,
-    /// How many requests must have failed before anybody is told: where few come, one is a large share.
+    /// Minimum number of failed requests before an alert fires. It prevents alerts on single failures at low traffic.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub min_failures: i64,
 }
 
-/// What is else for a class of requests.
+/// Overrides for one request class.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ClassSlo {
-    /// How many are served.
+    /// Target share of successful requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub availability: Option<Share>,
-    /// How many are answered in time.
+    /// Target share of requests served within `withinMs`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<Share>,
-    /// How long an answer may take, in milliseconds.
+    /// Latency threshold in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub within_ms: Option<i64>,

@@ -11,7 +11,7 @@ pub(crate) fn no_leader(impact: &str) -> Alarm {
         by: &[],
         when: When::Below(1),
         minutes: 1,
-        summary: format!("no member leads: {impact}"),
+        summary: format!("the Raft group has no leader. {impact}"),
     }
 }
 
@@ -24,8 +24,7 @@ pub(crate) fn disk_fills(free: Series, least: i64) -> Alarm {
         by: &["pod"],
         when: When::WillBeBelow(least),
         minutes: 60,
-        summary: "the volume of {{ $labels.pod }} is full in four days if it goes on like this"
-            .into(),
+        summary: "the volume of {{ $labels.pod }} is predicted to fill up within four days".into(),
     }
 }
 
@@ -33,7 +32,7 @@ pub(crate) fn disk_fills(free: Series, least: i64) -> Alarm {
 pub(crate) fn alarms(lag_bound: i64, free_space_reserve: i64) -> Vec<Alarm> {
     let free = || Series::of("quorate_group_free_bytes");
     vec![
-        no_leader("nothing can be written, and only stale reads are served"),
+        no_leader("Writes fail, and only stale reads are served"),
         Alarm {
             name: "QuorateMemberLags",
             severity: Severity::Ticket,
@@ -41,7 +40,7 @@ pub(crate) fn alarms(lag_bound: i64, free_space_reserve: i64) -> Vec<Alarm> {
             by: &["peer"],
             when: When::Above(lag_bound),
             minutes: 10,
-            summary: format!("{{{{ $labels.peer }}}} lacks more than {lag_bound} entries, and does not catch up"),
+            summary: format!("{{{{ $labels.peer }}}} has been more than {lag_bound} entries behind the leader for 10 minutes"),
         },
         Alarm {
             name: "QuorateDiskFull",
@@ -51,8 +50,8 @@ pub(crate) fn alarms(lag_bound: i64, free_space_reserve: i64) -> Vec<Alarm> {
             when: When::Below(free_space_reserve),
             minutes: 1,
             summary: format!(
-                "less than {free_space_reserve} bytes are free for {{{{ $labels.pod }}}}: writes are refused as soon as too few \
-                 members have more"
+                "{{{{ $labels.pod }}}} has less than {free_space_reserve} bytes of free disk space. Writes are rejected \
+                 unless a quorum has more"
             ),
         },
         disk_fills(free(), free_space_reserve),
@@ -63,7 +62,7 @@ pub(crate) fn alarms(lag_bound: i64, free_space_reserve: i64) -> Vec<Alarm> {
             by: &["pod", "ailment"],
             when: When::Above(0),
             minutes: 5,
-            summary: "the disk of {{ $labels.pod }} is {{ $labels.ailment }}: another member leads if one can".into(),
+            summary: "the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one".into(),
         },
     ]
 }

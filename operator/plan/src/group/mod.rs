@@ -3,6 +3,7 @@
 mod alarms;
 mod bootstrap;
 mod crew;
+mod dashboard;
 mod decide;
 mod founder;
 mod join;
@@ -18,6 +19,7 @@ mod told;
 mod view;
 
 pub(crate) use alarms::{alarms, disk_fills, no_leader};
+pub(crate) use dashboard::{metadata_quorum, raft_panels};
 pub(crate) use decide::{Own, decide};
 pub use lead::Lead;
 pub use marks::{FOUNDER, GROUP_MARK, INCARNATION, LEFT, REMOVED, SET_ASIDE};

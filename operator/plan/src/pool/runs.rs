@@ -82,7 +82,7 @@ impl Runs<'_, '_> {
             let objective = objectives.find(|objective| objective.name() == name);
             match (objective, value) {
                 (Some(objective), Some(times)) => {
-                    format!("{}: {times:.1} times what is borne", objective.fault)
+                    format!("{}: {times:.1} times the tolerated ratio", objective.fault)
                 }
                 (Some(objective), None) => objective.fault.clone(),
                 (None, value) => format!(

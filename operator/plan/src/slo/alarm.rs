@@ -61,7 +61,7 @@ impl Alarm {
                 by: &[],
                 when: When::Absent,
                 minutes: 5,
-                summary: "Prometheus sees none of its members: no other alert can tell of it"
+                summary: "Prometheus scrapes none of its members, so its other alerts cannot fire"
                     .into(),
             },
             Self {
@@ -71,7 +71,7 @@ impl Alarm {
                 by: &[],
                 when: When::Below(members.into()),
                 minutes: 15,
-                summary: format!("fewer than its {members} members are there"),
+                summary: format!("fewer than {members} members are up"),
             },
             Self {
                 name: "QuorateUpgradeWaits",
@@ -80,7 +80,7 @@ impl Alarm {
                 by: &[],
                 when: When::Various("version"),
                 minutes: 6 * 60,
-                summary: "for hours its members have run different versions: an upgrade stopped, or waits for a person"
+                summary: "members have run different versions for 6 hours. The rollout is stuck or awaits approval"
                     .into(),
             },
         ];
@@ -92,7 +92,9 @@ impl Alarm {
                 by: &["pod"],
                 when: When::Dwindled,
                 minutes: 15,
-                summary: "the certificate of {{ $labels.pod }} runs out and was not renewed".into(),
+                summary:
+                    "the TLS certificate of {{ $labels.pod }} expires soon and has not been renewed"
+                        .into(),
             });
         }
         alarms

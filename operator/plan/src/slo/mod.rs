@@ -25,10 +25,11 @@ use quorate_api as api;
 pub use alarm::{Alarm, When};
 pub use budget::{BUDGETS, budget};
 pub use class::{Class, Histogram};
-pub use dashboard::{Dashboard, Panel};
+pub use dashboard::{Dashboard, Panel, Section};
 pub use object::{RuleOptions, RulesAs};
 pub use objective::{BUDGETS_BURNING, BUDGETS_LEFT};
 pub use overview::overviews;
+pub use plots::KindPanels;
 pub use rules::{Alert, Labels, RUNBOOKS, Record, Rule, RuleGroup, Rules, Severity};
 pub use series::{REVISION, Series};
 pub use trial::Trials;
@@ -49,6 +50,8 @@ pub struct Slo {
     classes: Vec<Class>,
     objectives: Vec<Objective>,
     alarms: Vec<Alarm>,
+    /// Builds the kind's own dashboard panels. A reconcile does not need them.
+    panels: fn() -> KindPanels,
     /// Of the object that holds the rules.
     metadata: ObjectMeta,
     options: RuleOptions,
@@ -56,7 +59,12 @@ pub struct Slo {
 
 impl Slo {
     /// That of a resource with these pools, whose members count these classes of requests, with alarms of its kind's own.
-    pub(crate) fn of(pools: &[Pool], classes: Vec<Class>, own: Vec<Alarm>) -> Self {
+    pub(crate) fn of(
+        pools: &[Pool],
+        classes: Vec<Class>,
+        own: Vec<Alarm>,
+        panels: fn() -> KindPanels,
+    ) -> Self {
         let [first, ..] = pools else {
             unreachable!("a kind has a pool");
         };
@@ -72,6 +80,7 @@ impl Slo {
             options: RuleOptions::default(),
             whose,
             alarms,
+            panels,
         }
     }
 
@@ -83,6 +92,7 @@ impl Slo {
             classes: Vec::new(),
             objectives: Vec::new(),
             alarms,
+            panels: KindPanels::default,
             metadata: ObjectMeta::default(),
             options: RuleOptions::default(),
         }
@@ -99,12 +109,14 @@ impl Slo {
         let (soon, late) = (times(Severity::Page), times(Severity::Ticket));
         let rates = self.objectives.iter();
         let rates = rates.flat_map(|objective| objective.rates(&self.whose));
+        let targets = self.objectives.iter().map(Objective::target);
         let budgets = self.objectives.iter();
         let budgets = budgets.map(|objective| objective.budget(self.spec.window_days));
         let alarms = self.alarms.iter();
         let alarms = alarms.map(|alarm| Rule::Alert(alarm.alert(&self.whose)));
         let hours = [
             rates.map(Rule::Record).collect(),
+            targets.map(Rule::Record).collect(),
             self.ratios(&soon),
             self.alerts(Severity::Page),
             alarms.collect(),
@@ -151,7 +163,7 @@ impl Slo {
 
     /// The dashboard of all resources of the kind, with a description of it.
     pub fn dashboard(&self, description: &str) -> Dashboard {
-        plots::dashboard(description, &self.whose, &self.classes, &self.alarms)
+        plots::dashboard(description, &self.whose, &self.classes, (self.panels)())
     }
 
     fn group(&self, name: &str, interval: &str, rules: Vec<Rule>) -> RuleGroup {

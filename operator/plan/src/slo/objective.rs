@@ -10,6 +10,7 @@ use super::series::{Series, Whose, written};
 pub(super) const REQUESTS: &str = "quorate:requests:rate5m";
 pub(super) const FAILURES: &str = "quorate:failures:rate5m";
 pub(super) const BUDGET: &str = "quorate:budget_left:ratio";
+pub(super) const TARGET: &str = "quorate:slo_target:ratio";
 
 /// What is left of the budget of each resource, of the objective that fares worst, by `kind`, `namespace` and `name`.
 pub const BUDGETS_LEFT: &str = "min by (kind, namespace, name) (quorate:budget_left:ratio)";
@@ -61,7 +62,7 @@ impl Objective {
                 labels: labels("availability"),
                 may_fail: availability.unwrap_or(&slo.availability).rest(),
                 alert: "QuorateRequestsFail",
-                fault: format!("so many {} requests fail", class.name),
+                fault: format!("too many {} requests fail", class.name),
                 requests: class.all.clone(),
                 failures: Failures::These(class.failed.clone()),
             },
@@ -69,7 +70,7 @@ impl Objective {
                 labels: labels("latency"),
                 may_fail: latency.unwrap_or(&slo.latency).rest(),
                 alert: "QuorateRequestsSlow",
-                fault: format!("so many {} requests take more than {step} s", class.name),
+                fault: format!("too many {} requests take more than {step} s", class.name),
                 requests: class.seconds.series.part("count"),
                 failures: Failures::AllBut(buckets.with("le", &[&step])),
             },
@@ -115,6 +116,16 @@ impl Objective {
         }
     }
 
+    /// The objective's target as a constant series. Dashboards compute burn rates from it.
+    pub(super) fn target(&self) -> Record {
+        let target = 100_000_u64.saturating_sub(self.may_fail.into());
+        Record {
+            record: TARGET.into(),
+            expr: format!("vector({})", decimal(target, 5)),
+            labels: self.labels.clone(),
+        }
+    }
+
     /// What is left of the budget: 1 at first, less than nothing when more has failed than may.
     pub(super) fn budget(&self, days: i64) -> Record {
         let (requests, failures) = (self.own(REQUESTS), self.own(FAILURES));
@@ -134,7 +145,7 @@ impl Objective {
         let failed = self.failed("increase", &format!("[{}]", span(burn.long)), whose);
         let (days, least) = (slo.window_days, slo.min_failures);
         let summary = format!(
-            "{}: {} that the budget for {days} days lasts {}",
+            "{}: {}. At this rate, the {days}-day error budget lasts at most {}",
             whose.words(),
             self.fault,
             burn.lasts(days)

@@ -1,84 +1,124 @@
-//! Dashboards over all kinds, of what fares worst: which resource needs somebody, and which objective.
+//! Fleet dashboards: the worst resources and the worst objectives across all kinds.
 
 use super::burn::{BURNS, span};
-use super::dashboard::{Dashboard, Panel};
-use super::objective::{BUDGET, BUDGETS_LEFT, FAILURES, REQUESTS, ratio};
+use super::dashboard::{Dashboard, Panel, Section};
+use super::objective::{BUDGET, BUDGETS_LEFT, FAILURES, REQUESTS, TARGET, ratio};
+use super::plots::SLO_ALERTS;
 
-/// So many lines a person can tell apart.
-const LINES: u32 = 20;
-const ALERTS: [&str; 2] = ["QuorateRequestsFail", "QuorateRequestsSlow"];
+/// Series per chart. More are unreadable.
+const MAX_SERIES: u32 = 20;
 
-/// Each with its name.
+/// The fleet dashboards, each with its name.
 pub fn overviews(description: &str) -> [(&'static str, Dashboard); 2] {
-    let of = |name, title, panels| (name, Dashboard::new(name, title, description, panels));
+    let of = |name, title, sections| (name, Dashboard::new(name, title, description, sections));
     [
         of("resources", "all resources", resources()),
-        of("objectives", "objectives", objectives()),
+        of("objectives", "SLOs", objectives()),
     ]
 }
 
-fn panel(title: &str, unit: &'static str, query: String, legend: &str) -> Panel {
-    Panel {
-        title: title.into(),
-        unit,
-        queries: vec![(query, legend.into())],
-        alerts: ALERTS.into(),
-    }
-}
-
-fn resources() -> Vec<Panel> {
+fn resources() -> Vec<Section> {
     let each = "{{kind}} {{namespace}}/{{name}}";
-    // One of the two objectives is of all requests of a class, the other of those that were timed.
-    let most = |series: &str| {
+    // The availability objective counts all requests; the latency objective counts only timed ones.
+    let top = |series: &str| {
         format!(
-            "topk({LINES}, sum by (kind, namespace, name) ({series}{{objective=\"availability\"}}))"
+            "topk({MAX_SERIES}, sum by (kind, namespace, name) ({series}{{objective=\"availability\"}}))"
         )
     };
-    let told = ["page", "ticket"].map(|severity| {
-        let firing = format!(
-            "ALERTS{{alertname=~\"Quorate.+\",alertstate=\"firing\",severity=\"{severity}\"}}"
-        );
-        (format!("count({firing}) or vector(0)"), severity.to_owned())
-    });
-    vec![
-        panel(
-            "Budget left, of the objective that fares worst",
+    let firing = |severity: &str| {
+        format!(
+            "count(ALERTS{{alertname=~\"Quorate.+\",alertstate=\"firing\",severity=\"{severity}\"}}) or vector(0)"
+        )
+    };
+    let slo = vec![
+        Panel::stat(
+            "Resources",
+            "short",
+            "Resources with SLO rules and scraped members.",
+        )
+        .query(format!("count({BUDGETS_LEFT})"), ""),
+        Panel::stat(
+            "Resources over budget",
+            "short",
+            "Resources that have overspent an error budget.",
+        )
+        .query(format!("count({BUDGETS_LEFT} < 0) or vector(0)"), "")
+        .bad_from(1.0, 1.0),
+        Panel::stat("Firing pages", "short", "Firing alerts of severity page.")
+            .query(firing("page"), "")
+            .bad_from(1.0, 1.0),
+        Panel::stat(
+            "Firing tickets",
+            "short",
+            "Firing alerts of severity ticket.",
+        )
+        .query(firing("ticket"), "")
+        .bad_from(1.0, 10.0),
+        Panel::chart(
+            "Error budget remaining",
             "percentunit",
-            format!("bottomk({LINES}, {BUDGETS_LEFT})"),
-            each,
-        ),
-        Panel {
-            title: "Alerts".into(),
-            unit: "short",
-            queries: told.into(),
-            alerts: Vec::new(),
-        },
-        panel("Requests", "reqps", most(REQUESTS), each),
-        panel("Failures", "reqps", most(FAILURES), each),
-        Panel {
-            title: "Members".into(),
-            unit: "short",
-            queries: vec![(
-                "count by (kind, version) (quorate_build_info)".into(),
-                "{{kind}} {{version}}".into(),
-            )],
-            alerts: vec!["QuorateMembersMissing", "QuorateUpgradeWaits"],
-        },
+            "The resources with the least budget, each by its worst objective.",
+        )
+        .query(format!("bottomk({MAX_SERIES}, {BUDGETS_LEFT})"), each)
+        .alerts(&SLO_ALERTS),
+        Panel::chart(
+            "Firing alerts",
+            "short",
+            "Quorate's firing alerts, by severity.",
+        )
+        .query(firing("page"), "page")
+        .query(firing("ticket"), "ticket"),
+    ];
+    let traffic = vec![
+        Panel::chart("Request rate", "reqps", "The busiest resources.").query(top(REQUESTS), each),
+        Panel::chart(
+            "Error rate",
+            "reqps",
+            "The resources with the most server errors.",
+        )
+        .query(top(FAILURES), each)
+        .alerts(&["QuorateRequestsFail"]),
+        Panel::chart(
+            "Members up",
+            "short",
+            "Members that Prometheus scrapes, by kind and version.",
+        )
+        .query(
+            "count by (kind, version) (quorate_build_info)",
+            "{{kind}} {{version}}",
+        )
+        .alerts(&["QuorateMembersMissing", "QuorateUpgradeWaits"]),
+    ];
+    vec![
+        Section::new("SLO and error budget", slo),
+        Section::new("Requests and members", traffic),
     ]
 }
 
-fn objectives() -> Vec<Panel> {
+fn objectives() -> Vec<Section> {
     let each = "{{kind}} {{namespace}}/{{name}} {{class}} {{objective}}";
-    let left = panel(
-        "Budget left",
+    let remaining = Panel::chart(
+        "Error budget remaining",
         "percentunit",
-        format!("bottomk({LINES}, {BUDGET})"),
-        each,
-    );
-    let failed = BURNS.map(|burn| {
-        let title = format!("Failed or slow, of {}", span(burn.long));
-        let worst = format!("topk({LINES}, {})", ratio(burn.long));
-        panel(&title, "percentunit", worst, each)
+        "The objectives with the least budget.",
+    )
+    .query(format!("bottomk({MAX_SERIES}, {BUDGET})"), each)
+    .alerts(&SLO_ALERTS);
+    let burn_rates = BURNS.map(|burn| {
+        let title = format!("Burn rate ({})", span(burn.long));
+        let worst = format!("topk({MAX_SERIES}, {} / (1 - {TARGET}))", ratio(burn.long));
+        let threshold = format!("vector({})", f64::from(burn.tenths) / 10.0);
+        Panel::chart(
+            title,
+            "short",
+            "The fastest-burning objectives. At 1, the error budget lasts exactly the SLO window.",
+        )
+        .query(worst, each)
+        .limit(threshold, "alert threshold")
+        .alerts(&SLO_ALERTS)
     });
-    [left].into_iter().chain(failed).collect()
+    vec![
+        Section::new("Error budget", vec![remaining]),
+        Section::new("Burn rate", burn_rates.into()),
+    ]
 }

@@ -1,104 +1,149 @@
-//! The plots of a kind's resources: of the same series as the rules.
+//! The dashboard of a kind: SLOs, then rate, errors and latency, then the kind's own health, then its members.
 
-use super::alarm::{Alarm, When};
+use super::burn::BURNS;
 use super::class::Class;
-use super::dashboard::{Dashboard, Panel};
-use super::objective::{BUDGET, REQUESTS, ratio};
-use super::series::{Series, Whose, written};
+use super::dashboard::{Dashboard, Panel, Section};
+use super::objective::{BUDGET, REQUESTS, TARGET, ratio};
+use super::series::{Whose, written};
 
 const HOUR: u32 = 60 * 60;
+pub(super) const SLO_ALERTS: [&str; 2] = ["QuorateRequestsFail", "QuorateRequestsSlow"];
 
-/// The dashboard of the kind to which these belong, with a description of it.
+/// A kind's own part of its dashboard.
+#[derive(Clone, Debug, Default)]
+pub struct KindPanels {
+    /// What the kind counts as a request.
+    pub requests: &'static str,
+    /// What it counts as an error.
+    pub errors: &'static str,
+    /// What its latency histogram measures.
+    pub latency: &'static str,
+    /// Its health panels. In their queries, `$pods` stands for the label matchers that select the resource's members.
+    /// A metric with two names is queried by the older one, which members of every version export.
+    pub health: Vec<Section>,
+}
+
+/// The dashboard for all resources of a kind. The reader picks one with the variables `namespace` and `name`.
 pub(super) fn dashboard(
     description: &str,
     whose: &Whose,
     classes: &[Class],
-    alarms: &[Alarm],
+    own: KindPanels,
 ) -> Dashboard {
     let kind = whose.kind();
     let chosen = whose.chosen();
-    let panels = of_objectives(&chosen, classes)
+    let sections = [slo(&chosen), requests(&chosen, classes, &own)]
         .into_iter()
-        .chain(of_alarms(&chosen, alarms));
-    let known = written(REQUESTS, &[("kind".to_owned(), kind.to_owned())].into());
-    let there = format!("{REQUESTS}{{kind=\"{kind}\",namespace=\"$namespace\"}}");
-    Dashboard::new(&kind.to_lowercase(), kind, description, panels.collect())
-        .choosing("namespace", &known)
-        .choosing("name", &there)
+        .chain(own.health)
+        .chain([members()])
+        .map(|section| section.substitute("$pods", &chosen.matchers()));
+    let of_kind = written(REQUESTS, &[("kind".to_owned(), kind.to_owned())].into());
+    let in_namespace = format!("{REQUESTS}{{kind=\"{kind}\",namespace=\"$namespace\"}}");
+    Dashboard::new(&kind.to_lowercase(), kind, description, sections.collect())
+        .with_variable("namespace", &of_kind)
+        .with_variable("name", &in_namespace)
 }
 
-fn of_objectives(whose: &Whose, classes: &[Class]) -> Vec<Panel> {
+fn slo(whose: &Whose) -> Section {
     let each = "{{class}} {{objective}}";
-    let recorded = |title: &str, unit, series: &str, legend: &str| Panel {
-        title: title.into(),
-        unit,
-        queries: vec![(written(series, &whose.labels()), legend.into())],
-        alerts: vec!["QuorateRequestsFail", "QuorateRequestsSlow"],
+    let recorded = |metric: &str| written(metric, &whose.labels());
+    let with = |metric: &str, label: &str, value: &str| {
+        let mut labels = whose.labels();
+        labels.insert(label.into(), value.into());
+        written(metric, &labels)
     };
-    let slowest = classes.iter().map(|class| {
-        let steps = class.seconds.series.part("bucket").selector(whose);
-        let slowest = format!("histogram_quantile(0.99, sum by (le) (rate({steps}[5m])))");
-        (slowest, class.name.to_owned())
-    });
-    vec![
-        recorded("Budget left", "percentunit", BUDGET, each),
-        recorded(
-            "Failed or slow, of an hour",
-            "percentunit",
-            &ratio(HOUR),
-            each,
-        ),
-        recorded("Requests", "reqps", REQUESTS, each),
-        Panel {
-            title: "99 of 100 are answered within".into(),
-            unit: "s",
-            queries: slowest.collect(),
-            alerts: vec!["QuorateRequestsSlow"],
-        },
-    ]
+    let sli = |objective| format!("1 - max({})", with(&ratio(HOUR), "objective", objective));
+    let target = |objective| format!("max({})", with(TARGET, "objective", objective));
+    let burn_rate = format!("{} / (1 - {})", recorded(&ratio(HOUR)), recorded(TARGET));
+    let paging_rate = f64::from(BURNS[0].tenths) / 10.0;
+    let firing = with("ALERTS", "alertstate", "firing");
+    let panels = vec![
+        Panel::stat("Error budget remaining", "percentunit", "Of the worst objective, over spec.slo.windowDays.")
+            .query(format!("min({})", recorded(BUDGET)), "")
+            .bad_below(0.25, 0.0),
+        Panel::stat("Availability (1h)", "percentunit", "Share of requests without a server error, in the worst request class.")
+            .query(sli("availability"), ""),
+        Panel::stat("Availability target", "percentunit", "spec.slo.availability, of the strictest request class.")
+            .query(target("availability"), ""),
+        Panel::stat("Within latency limit (1h)", "percentunit", "Share of requests served within spec.slo.withinMs, in the worst request class.")
+            .query(sli("latency"), ""),
+        Panel::stat("Latency target", "percentunit", "spec.slo.latency, of the strictest request class.")
+            .query(target("latency"), ""),
+        Panel::stat("Firing alerts", "short", "Alerts that are firing for this resource.")
+            .query(format!("count({firing}) or vector(0)"), "")
+            .bad_from(1.0, 1.0),
+        Panel::chart("Error budget remaining", "percentunit", "Per objective. Negative when the budget is overspent.")
+            .query(recorded(BUDGET), each)
+            .alerts(&SLO_ALERTS),
+        Panel::chart("Burn rate (1h)", "short", "At 1, the error budget lasts exactly the SLO window. The fastest alert pages at the threshold.")
+            .query(burn_rate, each)
+            .limit(format!("vector({paging_rate})"), "paging threshold")
+            .alerts(&SLO_ALERTS),
+    ];
+    Section::new("SLO and error budget", panels)
 }
 
-/// One for all alarms that look at the same.
-fn of_alarms(whose: &Whose, alarms: &[Alarm]) -> Vec<Panel> {
-    let mut panels: Vec<(&Series, Panel)> = Vec::new();
-    for alarm in alarms {
-        let known = panels
-            .iter_mut()
-            .find(|(series, _)| *series == &alarm.series);
-        if let Some((_, panel)) = known {
-            panel.alerts.push(alarm.name);
-            continue;
+fn requests(whose: &Whose, classes: &[Class], own: &KindPanels) -> Section {
+    let mut rate = Panel::chart("Request rate", "reqps", own.requests);
+    let mut errors = Panel::chart("Error ratio", "percentunit", own.errors);
+    let mut latency = Panel::chart("Latency", "s", own.latency);
+    for class in classes {
+        let per_second = |selector: String| format!("rate({selector}[$__rate_interval])");
+        let all = format!("sum({})", per_second(class.all.selector(whose)));
+        let failed = format!("sum({})", per_second(class.failed.selector(whose)));
+        let buckets = per_second(class.seconds.series.part("bucket").selector(whose));
+        // An error counter has no series before its first error.
+        errors = errors.query(format!("({failed} or vector(0)) / ({all} > 0)"), class.name);
+        rate = rate.query(all, class.name);
+        for (name, quantile) in [("p50", 0.5), ("p99", 0.99)] {
+            let query = format!("histogram_quantile({quantile}, sum by (le) ({buckets}))");
+            latency = latency.query(query, format!("{} {name}", class.name));
         }
-        let series = alarm.series.selector(whose);
-        let series = match alarm.when {
-            When::Counts => format!("increase({series}[5m])"),
-            _ => series,
-        };
-        let legend = alarm.by.iter().map(|label| format!("{{{{{label}}}}}"));
-        let legend: Vec<_> = legend.collect();
-        let query = match alarm.by {
-            [] => format!("sum({series})"),
-            by => format!("max by ({}) ({series})", by.join(", ")),
-        };
-        let (title, unit) = named(alarm.series.metric());
-        let panel = Panel {
-            title,
-            unit,
-            queries: vec![(query, legend.join(" "))],
-            alerts: vec![alarm.name],
-        };
-        panels.push((&alarm.series, panel));
     }
-    panels.into_iter().map(|(_, panel)| panel).collect()
+    let panels = vec![
+        rate,
+        errors.alerts(&["QuorateRequestsFail"]),
+        latency.alerts(&["QuorateRequestsSlow"]),
+    ];
+    Section::new("Requests", panels)
 }
 
-/// A metric in words, and its unit: `quorate_group_free_bytes` is `group free`, in bytes.
-fn named(metric: &str) -> (String, &'static str) {
-    let metric = metric.trim_start_matches("quorate_");
-    let units = [("_bytes", "bytes"), ("_seconds", "s"), ("_total", "short")];
-    let mut named = units
-        .iter()
-        .filter_map(|(end, unit)| Some((metric.strip_suffix(end)?, *unit)));
-    let (name, unit) = named.next().unwrap_or((metric, "short"));
-    (name.replace('_', " "), unit)
+fn members() -> Section {
+    let panels = vec![
+        Panel::chart(
+            "Members up",
+            "short",
+            "Members that Prometheus scrapes, by version.",
+        )
+        .query(
+            "count by (version) (quorate_build_info{$pods})",
+            "{{version}}",
+        )
+        .alerts(&[
+            "QuorateUnseen",
+            "QuorateMembersMissing",
+            "QuorateUpgradeWaits",
+        ]),
+        Panel::chart(
+            "Resident memory",
+            "bytes",
+            "Resident set size of each member.",
+        )
+        .query(
+            "max by (pod) (process_resident_memory_bytes{$pods})",
+            "{{pod}}",
+        ),
+        Panel::chart(
+            "Time to certificate expiry",
+            "s",
+            "Remaining validity of each member's TLS certificate.",
+        )
+        .query(
+            "min by (pod) (quorate_certificate_remaining_seconds{$pods})",
+            "{{pod}}",
+        )
+        .when_empty("TLS is off")
+        .alerts(&["QuorateCertificateEnds"]),
+    ];
+    Section::new("Members", panels)
 }

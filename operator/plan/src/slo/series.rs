@@ -41,8 +41,7 @@ impl Series {
 
     /// The selector of what a resource's members count.
     pub(super) fn selector(&self, whose: &Whose) -> String {
-        let (namespace, pods) = (&whose.namespace, whose.pods());
-        let mut selector = format!("{}{{namespace=\"{namespace}\",pod=~\"{pods}\"", self.metric);
+        let mut selector = format!("{}{{{}", self.metric, whose.matchers());
         for (label, values) in &self.labels {
             let sign = if values.len() == 1 { "=" } else { "=~" };
             selector += &format!(",{label}{sign}\"{}\"", values.join("|"));
@@ -143,6 +142,11 @@ impl Whose {
             only,
             ..self.clone()
         }
+    }
+
+    /// The label matchers that select its pods.
+    pub fn matchers(&self) -> String {
+        format!("namespace=\"{}\",pod=~\"{}\"", self.namespace, self.pods())
     }
 
     /// What matches the names of its pods.

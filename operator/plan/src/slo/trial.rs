@@ -5,7 +5,7 @@ use quorate_api as api;
 use serde::Serialize;
 
 use super::alarm::{AHEAD, Alarm, When};
-use super::burn::{BURNS, Burn, SHORTEST, span};
+use super::burn::{BURNS, Burn, SHORTEST, decimal, span};
 use super::objective::{BUDGET, Failures, Objective, ratio};
 use super::rules::{Alert, Labels};
 use super::series::{Series, Whose, written};
@@ -114,7 +114,11 @@ fn phases(least: i64) -> Vec<(String, Vec<(u32, Traffic)>)> {
     let healthy = Traffic::Burning(0);
     let speeds = BURNS.map(|burn| {
         let (below, above) = (burn.tenths * 99, burn.tenths * 105);
-        let name = format!("the budget burns at {below}, then {above} thousandths");
+        let name = format!(
+            "burn rate {}, then {}",
+            decimal(below.into(), 3),
+            decimal(above.into(), 3)
+        );
         let phases = vec![
             (15, Traffic::Burning(below)),
             (15, Traffic::Burning(above)),
@@ -140,8 +144,8 @@ fn phases(least: i64) -> Vec<(String, Vec<(u32, Traffic)>)> {
         (STEP - 1, Traffic::None),
     ];
     let others = [
-        ("two outages after calm hours".to_owned(), outages),
-        ("few requests, and all fail".to_owned(), few),
+        ("two outages after hours without errors".to_owned(), outages),
+        ("low traffic, and every request fails".to_owned(), few),
     ];
     speeds.into_iter().chain(others).collect()
 }
@@ -213,7 +217,10 @@ fn of_budget(speed: u32, objectives: &[Objective], whose: &Whose) -> Trial {
         })
     });
     Trial {
-        name: format!("{speed} thousandths of the budget are gone"),
+        name: format!(
+            "remaining error budget at burn rate {}",
+            decimal(speed.into(), 3)
+        ),
         interval: span(60),
         alert_rule_test: Vec::new(),
         input_series: inputs(&phases, objectives, whose),

@@ -18,7 +18,7 @@ use crate::pool::{
     self, Audience, Basics, Crew, Given, Independent, KindNames, Pool, PoolName, Port, Program,
     Step, View, before_all, before_scaling, before_upgrades, claims, rollout, volumes,
 };
-use crate::slo::{Alarm, Class};
+use crate::slo::{Alarm, Class, KindPanels};
 use crate::{
     Census, Decision, Desired, Env, Group, GroupSpec, Invalid, Kind, KindStatus, Observed, Refusal,
     Voters,
@@ -243,6 +243,10 @@ impl Kind for Duos {
 
     fn classes() -> Vec<Class> {
         vec![Class::http("request", &["GET"])]
+    }
+
+    fn panels() -> KindPanels {
+        KindPanels::default()
     }
 
     fn alarms(_: &Self::Valid) -> Vec<Alarm> {

@@ -15,7 +15,7 @@ use crate::pool::{
     self, Audience, Basics, Given, Independent, KindNames, Pool, PoolName, Port, Problem, Program,
     Step, View, before_all, before_scaling, rollout,
 };
-use crate::slo::{Alarm, Class};
+use crate::slo::{Alarm, Class, KindPanels};
 use crate::{Census, Decision, Desired, Env, Invalid, Kind, Observed, Refusal, Voters};
 
 /// As many as the rule says.
@@ -187,6 +187,10 @@ impl Kind for Herds {
 
     fn classes() -> Vec<Class> {
         vec![Class::http("request", &["GET"])]
+    }
+
+    fn panels() -> KindPanels {
+        KindPanels::default()
     }
 
     fn alarms(_: &Self::Valid) -> Vec<Alarm> {

@@ -496,3 +496,23 @@ async fn an_override_may_span_several_units() {
     let error = ask(&limiter, "shop", with(0)).await.unwrap_err();
     assert!(error.contains("unit_multiplier"), "{error}");
 }
+
+#[tokio::test]
+async fn capacity_rejections_are_exported_under_both_names() {
+    let registry = Registry::new();
+    let metrics = Metrics::new(&registry).unwrap();
+    let rulebook = Arc::new(Rulebook::new(rules(1, RULES), (1, 2), metrics.clone()));
+    let ledger = (Arc::new(Ledger::new(100)), 100);
+    let limiter = Arc::new(Limiter::new(rulebook, ledger, None, metrics));
+    let mut rejected = 0;
+    for tenant in 0..1000 {
+        let body = json!({ "descriptor": { "tenant": tenant.to_string() } });
+        rejected += u32::from(post(&limiter, "/api/v1/check", body).await.0 != 200);
+    }
+    assert!(rejected > 0);
+    let text = quorate_node::metrics::text(&registry).unwrap();
+    for name in ["capacity_rejections", "crowded_out"] {
+        let line = format!("\nquorate_rate_limiter_{name}_total {rejected}\n");
+        assert!(text.contains(&line), "{line}: {text}");
+    }
+}

@@ -2,6 +2,7 @@
 //! what.
 
 mod config;
+mod dashboard;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
@@ -17,7 +18,7 @@ use serde_json::Value;
 
 use crate::group::{self, GroupSpec, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program};
-use crate::slo::{Alarm, Class, Histogram, Series, Severity, When};
+use crate::slo::{Alarm, Class, Histogram, KindPanels, Series, Severity, When};
 use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
 
 pub use shape::{CommitLogs, POOL};
@@ -121,6 +122,10 @@ impl Kind for CommitLogs {
         }]
     }
 
+    fn panels() -> KindPanels {
+        dashboard::panels()
+    }
+
     fn alarms(valid: &ValidCommitLog) -> Vec<Alarm> {
         let alarm = |name, series: &str, when, summary: String| Alarm {
             name,
@@ -132,21 +137,22 @@ impl Kind for CommitLogs {
             summary: format!("{{{{ $labels.pod }}}} {summary}"),
         };
         let most = valid.limits.max_clients;
-        let no_leader =
-            || group::no_leader("no partition gets another leader, and no topic is made");
+        let no_leader = || {
+            group::no_leader("Partition leaders cannot be elected, and topics cannot be created")
+        };
         let own = [
             alarm(
                 "QuorateDataOffline",
                 "quorate_commit_log_offline_partitions",
                 When::Above(0),
-                "has partitions that are out of use: their data is damaged, or could not be written"
+                "has offline partitions. They are damaged, unwritable or without a leader"
                     .to_owned(),
             ),
             alarm(
                 "QuorateClientsRefused",
                 "quorate_commit_log_refused_connections_total",
                 When::Counts,
-                format!("refuses clients: it has all {most} connections that it may have"),
+                format!("is rejecting connections because it has reached limits.maxClients ({most})"),
             ),
             Alarm {
                 severity: Severity::Ticket,
@@ -154,7 +160,7 @@ impl Kind for CommitLogs {
                     "QuoratePartitionsUnread",
                     "quorate_commit_log_unread_partitions",
                     When::Above(0),
-                    "has partitions that a consumer group wants to read, and nobody in it does: their records wait"
+                    "coordinates a consumer group with subscribed partitions that no consumer is assigned to"
                         .to_owned(),
                 )
             },

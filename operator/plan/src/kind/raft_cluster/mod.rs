@@ -1,6 +1,7 @@
 //! RaftCluster: one raft group, in which every member of the only pool votes.
 
 mod config;
+mod dashboard;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
@@ -16,7 +17,7 @@ use serde_json::Value;
 
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
-use crate::slo::{Alarm, Class};
+use crate::slo::{Alarm, Class, KindPanels};
 use crate::{
     Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal, StoredObjects,
 };
@@ -81,6 +82,10 @@ impl Kind for RaftClusters {
             Class::http("read", &["GET", "HEAD"]),
             Class::http("write", &["PUT", "POST", "DELETE"]),
         ]
+    }
+
+    fn panels() -> KindPanels {
+        dashboard::panels()
     }
 
     fn alarms(valid: &ValidRaftCluster) -> Vec<Alarm> {

@@ -1,6 +1,7 @@
 //! RateLimiter: members that keep limits, each by itself or together.
 
 mod config;
+mod dashboard;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
@@ -16,7 +17,7 @@ use quorate_wire::GroupRequest;
 use crate::common::auth::with_password;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
-use crate::slo::{Alarm, Class, Series};
+use crate::slo::{Alarm, Class, KindPanels, Series};
 use crate::{Census, Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, Refusal};
 
 use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
@@ -80,10 +81,14 @@ impl Kind for RateLimiters {
         }]
     }
 
+    fn panels() -> KindPanels {
+        dashboard::panels()
+    }
+
     fn alarms(valid: &ValidRateLimiter) -> Vec<Alarm> {
         let no_leader = || {
             group::no_leader(
-                "owners lose their leases, and each member keeps the limits by itself, as onPartition says",
+                "Counter owners lose their leases, and each member falls back to the rule's onPartition policy",
             )
         };
         let is_cluster = valid.mode == RateLimiterMode::Cluster;

@@ -315,3 +315,20 @@ fn slow_requests_are_told_of_with_their_words_and_without_passwords() {
     assert!(said.contains(&from) && !said.contains("hunter2"), "{said}");
     member.stop();
 }
+
+#[test]
+fn evictions_and_expirations_are_exported_under_both_names() {
+    let registry = Registry::new();
+    let mut report = super::Report::default();
+    (report.statistics.evicted, report.statistics.expired) = (3, 5);
+    Metrics::new(&registry).unwrap().publish(&report);
+    let text = quorate_node::metrics::text(&registry).unwrap();
+    for line in [
+        "quorate_cache_evicted_keys_total 3",
+        "quorate_cache_gone_total{reason=\"evicted\"} 3",
+        "quorate_cache_expired_keys_total 5",
+        "quorate_cache_gone_total{reason=\"expired\"} 5",
+    ] {
+        assert!(text.lines().any(|found| found == line), "{line}: {text}");
+    }
+}

@@ -31,6 +31,10 @@ async fn a_leader_whose_fsync_does_not_return_hands_over_and_is_not_ready() {
     })
     .await;
     assert!(sick.metric("handovers_total") >= 1.0);
+    eventually("both names of the gauge are set", || {
+        (sick.metric("degraded") == 1.0 && sick.metric("ailing") == 1.0).then_some(())
+    })
+    .await;
     sick.gauges.hold_syncs.store(false, Ordering::Relaxed);
     eventually("it is well again", || {
         cluster.status(leader).ready.then_some(())

@@ -91,3 +91,26 @@ fn of_a_group_it_is_seen_what_it_has_before_it() {
     assert_eq!(lab.broker.host_of_group("g"), Some("here"));
     assert!(lab.broker.hosts_of_groups().is_empty());
 }
+
+#[test]
+fn the_leader_counts_partitions_whose_isr_has_shrunk() {
+    let (mut lab, client) = Lab::with_groups();
+    lab.ask(client, 9, &produce("a", Stamp::NONE));
+    let own = lab.broker.settings.broker;
+    let mut counts = |leader: i32, isr: &[i32]| {
+        let state = std::sync::Arc::make_mut(&mut lab.broker.seat.state);
+        let topic = state.topics.get_mut("t").unwrap();
+        topic.least_in_sync = 2;
+        topic.partitions.truncate(1);
+        let partition = &mut topic.partitions[0];
+        partition.replicas = vec![own, 8, 9];
+        partition.leader = leader;
+        partition.in_sync = isr.iter().copied().collect();
+        let stats = lab.broker.isr_stats();
+        (stats.under_replicated, stats.under_min_isr)
+    };
+    assert_eq!(counts(own, &[own, 8, 9]), (0, 0));
+    assert_eq!(counts(own, &[own, 8]), (1, 0));
+    assert_eq!(counts(own, &[own]), (1, 1));
+    assert_eq!(counts(8, &[8]), (0, 0));
+}

@@ -27,6 +27,7 @@ fn while_clients_suffer_nobody_is_taken_away_but_by_a_repair_or_the_way_back() {
         assert_ne!(asked_for.step(), goes);
         assert_eq!(asked_for.refusals(), [Refusal::BudgetBurns]);
         assert_eq!(asked_for.decided_status()["budgetLeft"], "-50%");
+        assert_eq!(asked_for.decided_status()["errorBudgetRemaining"], "-50%");
         asked_for.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
         assert_eq!(asked_for.step(), goes);
     }

@@ -47,7 +47,7 @@ impl Situation {
     /// So much time goes by.
     pub(super) fn pass(&mut self, seconds: i64) {
         let progress = &mut self.resource["status"]["rollout"]["progress"];
-        for field in ["begun", "since", "ails"] {
+        for field in ["begun", "startedAt", "since", "ails", "unhealthySince"] {
             if let Some(time) = progress[field].as_str() {
                 let time: Timestamp = time.parse().unwrap();
                 progress[field] = json!((time - SignedDuration::from_secs(seconds)).to_string());
@@ -94,6 +94,21 @@ fn one_member_gets_it_when_status_says_so_and_no_other_while_it_is_analysed() {
     // Without it the next one would go.
     first.resource["spec"]["rollout"] = json!(null);
     assert_eq!(first.step(), "replicas 3 partition 1");
+}
+
+#[test]
+fn progress_written_by_an_older_operator_is_continued_and_gets_the_new_names() {
+    let mut first = upgraded(ANALYSED);
+    first.comes_to("Analysing");
+    first.answer([(5000, 0); 3]);
+    first.write_status();
+    let written = first.progress().clone();
+    let progress = &mut first.resource["status"]["rollout"]["progress"];
+    for (new, old) in [("startedAt", "begun"), ("baseline", "counted")] {
+        let removed = progress.as_object_mut().unwrap().remove(new);
+        assert_eq!(removed.as_ref(), Some(&written[old]), "{new}");
+    }
+    assert_eq!(first.decided_status()["rollout"]["progress"], written);
 }
 
 #[test]
@@ -263,6 +278,11 @@ fn a_member_that_does_not_come_up_with_it_takes_it_back() {
     let mut broken = upgraded(r#"{ "rollout": {} }"#);
     broken.crash_loop(2);
     broken.write_status();
+    assert!(broken.progress()["ails"].is_string());
+    assert_eq!(
+        broken.progress()["unhealthySince"],
+        broken.progress()["ails"]
+    );
     assert_eq!(broken.phase(), "Updating");
     assert_eq!(broken.refusals(), [Refusal::PreviousNotReady]);
     broken.pass(30);
