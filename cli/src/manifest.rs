@@ -115,6 +115,7 @@ impl Reader {
         let chunks = yaml::split(text, MAX_DOCUMENTS + 1);
         self.count(chunks.len())?;
         for chunk in chunks {
+            let earlier_faults = self.manifest.faults.len();
             match chunk.parse() {
                 Ok(values) => {
                     let place = format!("{name}, document at line {}", chunk.line());
@@ -124,6 +125,11 @@ impl Reader {
                     }
                 }
                 Err(error) => self.fault(&format!("{name}:{error}")),
+            }
+            if let Some(fault) = self.manifest.faults.get_mut(earlier_faults)
+                && let Some(hint) = chunk.paste_hint()
+            {
+                *fault = format!("{fault} ({hint})");
             }
         }
         Ok(())

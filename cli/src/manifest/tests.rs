@@ -151,6 +151,23 @@ fn errors_name_the_cause() {
     for (text, error) in [
         (String::new(), "x.yaml holds no resource"),
         ("kind: Cache".into(), "apiVersion is missing"),
+        (
+            SECRET.replace("kind: ", "kind:\u{a0}"),
+            "line 2 has a no-break space",
+        ),
+        (
+            format!("{SECRET}data:\n\u{a0}\u{a0}a: b"),
+            "line 5 has a no-break space",
+        ),
+        (
+            format!("```yaml\n{SECRET}```"),
+            "line 1 is a Markdown fence",
+        ),
+        ("// note\n{\n\"a\": 1\n}".into(), "line 1 is a `//` comment"),
+        (
+            spec("RateLimiter", "{rules: [{every: 1h30m}]}"),
+            "not \"1h30m\" (So many units",
+        ),
         ("- a".into(), "must be a mapping"),
         ("kind: List\nitmes: []".into(), "itmes: unknown field"),
         (

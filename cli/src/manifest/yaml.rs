@@ -78,6 +78,26 @@ impl Chunk<'_> {
         self.offset + 1 + self.text.lines().take_while(is_preamble).count()
     }
 
+    /// Names a leftover of copying from a web page or a chat, which the parser reports as something else.
+    pub fn paste_hint(&self) -> Option<String> {
+        let mut lines = self.text.lines().zip(self.offset + 1..);
+        lines.find_map(|(line, number)| {
+            let code = line.split('#').next().unwrap_or_default();
+            let cause = if code.starts_with("```") {
+                "is a Markdown fence; remove it"
+            } else if code.trim_start().starts_with("//") {
+                "is a `//` comment; remove it or start it with `#`"
+            } else if code.contains(":\u{a0}")
+                || code.trim_start_matches([' ', '-']).starts_with('\u{a0}')
+            {
+                "has a no-break space (U+00A0); replace it with a space"
+            } else {
+                return None;
+            };
+            Some(format!("line {number} {cause}"))
+        })
+    }
+
     /// Its values, without empty documents. An error starts with `LINE:COLUMN:` in the file. It does not quote the source,
     /// which may be a Secret.
     pub fn parse(&self) -> Result<Vec<Value>, String> {

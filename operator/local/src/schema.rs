@@ -205,7 +205,10 @@ fn integer_mismatch(path: &str, schema: &Value, value: &Value) -> Option<String>
     let next_step = match (text.parse::<i64>(), unit.and_then(|unit| unit.count(text))) {
         (Ok(_), _) => "; remove the quotes".to_owned(),
         (_, Some(count)) => format!("; write {count}"),
-        _ => String::new(),
+        _ => {
+            let description = schema["description"].as_str();
+            description.map_or_else(String::new, |it| format!(" ({})", it.replace('\n', " ")))
+        }
     };
     Some(format!(
         "must be a whole number{of_unit}, not {}{next_step}",
