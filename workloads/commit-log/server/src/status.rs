@@ -116,7 +116,7 @@ fn unassigned(report: &Report) -> Option<MemberProblem> {
     };
     Some(MemberProblem {
         code: PARTITIONS_UNREAD.into(),
-        message: format!("{first}{more}: run `quorate log groups` to inspect the groups"),
+        message: format!("{first}{more}: `quorate kafka groups` tells what such groups are at"),
     })
 }
 
