@@ -116,7 +116,7 @@ fn unassigned(report: &Report) -> Option<MemberProblem> {
     };
     Some(MemberProblem {
         code: PARTITIONS_UNREAD.into(),
-        message: format!("{first}{more}: `quorate kafka groups` tells what such groups are at"),
+        message: format!("{first}{more}: run `quorate kafka groups` to inspect the groups"),
     })
 }
 
