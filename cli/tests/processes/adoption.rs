@@ -84,6 +84,18 @@ fn adopt(release: &Release, state: &Path) -> Result<Up> {
         std::fs::write(&file, documents.collect::<String>())?;
         up.run(&[command, "-f", file.to_str().context("a path in UTF-8")?])
     };
+    // A Cache and a RateLimiter delete their claims by default.
+    let mut retained = saved.clone();
+    for resource in &mut retained {
+        resource["metadata"] = json!({ "name": resource["metadata"]["name"] });
+        resource["spec"]["storage"]["retention"]["whenDeleted"] = json!("Retain");
+    }
+    run("apply", &retained)?;
+    up.wait("no claim has an owner", DEADLINE, || {
+        let claims = list(&up, "persistentvolumeclaims")?;
+        let has_owner = |claim: &Value| claim["metadata"]["ownerReferences"][0].is_object();
+        Ok(!claims.iter().any(has_owner))
+    })?;
     run("delete", &saved)?;
     up.wait("only claims are left", DEADLINE, || {
         Ok(list(&up, "pods")?.is_empty())
