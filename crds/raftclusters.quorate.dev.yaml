@@ -329,14 +329,17 @@ spec:
                     default: Preferred
                     description: |-
                       Whether two members may share a node when there are too few: `Preferred` starts them all the same, `Required`
-                      leaves a pod pending rather than let one node take two members down. Zones are always preferred.
+                      leaves a pod pending rather than let one node take two members down. Members that already share a node keep
+                      running, and the resource reports `SpreadViolated`. Zones are always preferred.
                     enum:
                     - Preferred
                     - Required
                     type: string
                   terminationGracePeriodSeconds:
                     default: 30
-                    description: How long a member may take to hand leadership over and to end, in seconds.
+                    description: |-
+                      How long a member may take to hand leadership over and to end, in seconds. On Kubernetes the pod gets 3 s more, in
+                      which the member keeps serving while its Service endpoint is withdrawn.
                     format: int64
                     maximum: 3600.0
                     minimum: 1.0
@@ -491,8 +494,8 @@ spec:
                   availability:
                     default: 99.9%
                     description: >-
-                      How many of the requests of each class are served. What is wrong with a request
-                      itself is no failure.
+                      Target share of successful requests in each class. Client errors do not count
+                      as failures.
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
@@ -500,10 +503,10 @@ spec:
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   classes:
                     additionalProperties:
-                      description: What is else for a class of requests.
+                      description: Overrides for one request class.
                       properties:
                         availability:
-                          description: How many are served.
+                          description: Target share of successful requests.
                           maxLength: 7
                           nullable: true
                           type: string
@@ -511,7 +514,7 @@ spec:
                           - message: a share of requests must be 95% to 99.999%, as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         latency:
-                          description: How many are answered in time.
+                          description: Target share of requests served within `withinMs`.
                           maxLength: 7
                           nullable: true
                           type: string
@@ -519,19 +522,19 @@ spec:
                           - message: a share of requests must be 95% to 99.999%, as 99.9%
                             rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                         withinMs:
-                          description: How long an answer may take, in milliseconds.
+                          description: Latency threshold in milliseconds.
                           format: int64
                           maximum: 1000.0
                           minimum: 1.0
                           nullable: true
                           type: integer
                       type: object
-                    description: "What is else for single classes of requests, as `write: {withinMs: 250}`."
+                    description: "Overrides per request class, such as `write: {withinMs: 250}`."
                     maxProperties: 8
                     type: object
                   latency:
                     default: 99%
-                    description: How many of them are answered within `withinMs`.
+                    description: Target share of requests served within `withinMs`.
                     maxLength: 7
                     type: string
                     x-kubernetes-validations:
@@ -539,21 +542,25 @@ spec:
                       rule: self.matches('^9[5-9]([.][0-9]{1,3})?%$')
                   minFailures:
                     default: 10
-                    description: "How many requests must have failed before anybody is told: where few come, one is a large share."
+                    description: >-
+                      Minimum number of failed requests before an alert fires. It prevents alerts on
+                      single failures at low traffic.
                     format: int64
                     maximum: 1000000.0
                     minimum: 1.0
                     type: integer
                   windowDays:
                     default: 30
-                    description: For how many days the budget is.
+                    description: Length of the error budget window, in days.
                     format: int64
                     maximum: 90.0
                     minimum: 7.0
                     type: integer
                   withinMs:
                     default: 100
-                    description: "How long an answer may take, in milliseconds. Members count in steps that double: the next one above is meant."
+                    description: >-
+                      Latency threshold in milliseconds. It is rounded up to the next histogram
+                      bucket; buckets double in size.
                     format: int64
                     maximum: 1000.0
                     minimum: 1.0
@@ -644,8 +651,10 @@ spec:
                     type: string
                 type: object
                 x-kubernetes-validations:
+                - message: "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB"
+                  rule: isQuantity(self.size)
                 - message: "storage.size must be a quantity of at least 512Mi, as 10Gi: the log, a snapshot and the reserve of free space must fit"
-                  rule: isQuantity(self.size) && quantity(self.size).compareTo(quantity('512Mi')) >= 0
+                  rule: "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0"
                 - message: "storage.size can only grow: to have smaller volumes, make a new cluster and copy the data"
                   rule: "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0"
                 - message: >-
@@ -733,14 +742,18 @@ spec:
             description: What the operator reports of a RaftCluster.
             nullable: true
             properties:
-              budgetLeft:
+              adoptedClusterId:
                 description: |-
-                  What is left of the failures that `spec.slo` allows, of the objective that fares worst; less than nothing when more came.
-                  Absent where the operator knows no Prometheus that follows its rules.
+                  The cluster ID in the claims that it adopted: the UID of the resource that created the data. Absent if it adopted
+                  none; its own UID is the cluster ID then.
+                nullable: true
+                type: string
+              budgetLeft:
+                description: Older name of `errorBudgetRemaining`, with the same value.
                 nullable: true
                 type: string
               chaosRefusedBy:
-                description: "The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns`."
+                description: "The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`."
                 nullable: true
                 type: string
               conditions:
@@ -816,6 +829,12 @@ spec:
                       type: string
                     type: array
                 type: object
+              errorBudgetRemaining:
+                description: |-
+                  Remaining error budget of the worst objective in `spec.slo`, as a percentage. Negative when the budget is overspent.
+                  Absent unless the operator is configured with a Prometheus that evaluates its rules.
+                nullable: true
+                type: string
               group:
                 description: "The raft group: written before it is formed, and never taken back, since a group is formed once."
                 nullable: true
@@ -915,6 +934,10 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              previousSpec:
+                description: "The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores."
+                nullable: true
+                type: string
               readyReplicas:
                 default: 0
                 description: How many of them are Ready.
@@ -934,7 +957,7 @@ spec:
                     nullable: true
                     properties:
                       ails:
-                        description: Since when a member does not come up with it.
+                        description: Older name of `unhealthySince`, with the same value.
                         format: date-time
                         nullable: true
                         type: string
@@ -942,12 +965,31 @@ spec:
                         description: The AnalysisRun that judges it, where Argo Rollouts does.
                         nullable: true
                         type: string
+                      baseline:
+                        description: Each member's request counters at the start of the analysis.
+                        items:
+                          description: What a member had counted.
+                          properties:
+                            member:
+                              description: Its name (the pod's).
+                              type: string
+                            requests:
+                              description: Of each objective the requests, and those among them that missed it.
+                              items:
+                                format: int64
+                                type: integer
+                              type: array
+                          required:
+                          - member
+                          - requests
+                          type: object
+                        type: array
                       begun:
-                        description: When members began to get it.
+                        description: Older name of `startedAt`, with the same value.
                         format: date-time
                         type: string
                       counted:
-                        description: What members had counted when its analysis began.
+                        description: Older name of `baseline`, with the same value.
                         items:
                           description: What a member had counted.
                           properties:
@@ -988,6 +1030,11 @@ spec:
                         description: "Since when. Whoever answers names this time: `quorate.dev/rollout: promote TIME`."
                         format: date-time
                         type: string
+                      startedAt:
+                        description: When the rollout started.
+                        format: date-time
+                        nullable: true
+                        type: string
                       step:
                         default: 0
                         description: How many steps are over.
@@ -995,6 +1042,11 @@ spec:
                         type: integer
                       template:
                         description: "What tells the revision from others: a digest of the pods' templates."
+                        type: string
+                      unhealthySince:
+                        description: Since when a member with the new revision has been unhealthy.
+                        format: date-time
+                        nullable: true
                         type: string
                     required:
                     - begun
@@ -1024,7 +1076,7 @@ spec:
                 - target
                 type: object
               selector:
-                description: The pods' labels, for the scale subresource.
+                description: A label selector for all its pods.
                 nullable: true
                 type: string
               stable:

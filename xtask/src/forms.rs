@@ -43,8 +43,12 @@ fn dashboards_are_as_grafana_types_them() {
         let name = path.file_name().unwrap().to_str().unwrap();
         if let Some(name) = name.strip_suffix(".dashboard.json") {
             let text = fs::read_to_string(&path).unwrap();
+            // TypeScript accepts no string literal for an enum. The template type proves that the member has this value.
+            let text = text.replace("\"absolute\"", "ThresholdsMode.Absolute");
             let typed = format!(
-                "import type {{ Dashboard }} from \"@grafana/schema\";\nexport const dashboard: Dashboard = {text};\n"
+                "import {{ type Dashboard, ThresholdsMode }} from \"@grafana/schema\";\n\
+                 export const mode: `${{ThresholdsMode.Absolute}}` = \"absolute\";\n\
+                 export const dashboard: Dashboard = {text};\n"
             );
             fs::write(folder.join(format!("{name}.ts")), typed).unwrap();
             files += &format!(" {name}.ts");
