@@ -352,7 +352,7 @@ spec:
         image: quorate.local/quorate:dev
         imagePullPolicy: IfNotPresent
         livenessProbe:
-          failureThreshold: 3
+          failureThreshold: 4
           httpGet:
             path: /livez
             port: health

@@ -366,7 +366,7 @@ spec:
         image: {{ quote .Values.image }}
         imagePullPolicy: IfNotPresent
         livenessProbe:
-          failureThreshold: 3
+          failureThreshold: 4
           httpGet:
             path: /livez
             port: health

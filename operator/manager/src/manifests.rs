@@ -291,7 +291,8 @@ fn container(image: &str) -> Container {
             container_port: HEALTH,
             ..ContainerPort::default()
         }]),
-        liveness_probe: Some(probe("/livez", 10, 3)),
+        // Well beyond the lease duration: a standby replaces a frozen leader before the kubelet restarts it.
+        liveness_probe: Some(probe("/livez", 10, 4)),
         readiness_probe: Some(probe("/readyz", 2, 3)),
         resources: Some(ResourceRequirements {
             requests: amounts([("cpu", "50m"), ("memory", "64Mi")]),

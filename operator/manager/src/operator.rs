@@ -47,6 +47,8 @@ const RETRY: Duration = Duration::from_millis(500);
 const LONGEST_RETRY: Duration = Duration::from_secs(30);
 /// Names of changed resources that wait; beyond that, watches wait.
 const QUEUE: usize = 1024;
+/// Polls of settled resources are batched at this interval.
+const POLL_TICK: Duration = Duration::from_millis(500);
 /// What a graceful stop may take: a round is a few requests, and one to a member takes ten seconds at most.
 const DRAIN: Duration = Duration::from_secs(15);
 
@@ -331,7 +333,7 @@ impl Work {
         if memory.is_settled(Timestamp::now()) && host.is_unchanged(work.kind, &key).await {
             metrics.skipped(kind);
             *delay = memory.next_delay(*delay, Timestamp::now());
-            return Ok(Action::requeue(jittered(*delay)));
+            return Ok(Action::requeue(batched(jittered(*delay), Timestamp::now())));
         }
         // Boxed, because the future is large and most calls return above.
         let round = Box::pin(reconcile(host, work.kind, &key, memory)).await;
@@ -426,4 +428,27 @@ fn result(round: &Result<Round, Failure>) -> &'static str {
 /// A tenth more or less, so that resources that began together do not stay together.
 fn jittered(pause: Duration) -> Duration {
     pause.mul_f64(0.9 + 0.2 * fastrand::f64())
+}
+
+/// Shortens a long delay so that it ends on a multiple of [`POLL_TICK`]. Polls then share wake-ups, which cost more than they do.
+fn batched(delay: Duration, now: Timestamp) -> Duration {
+    if delay < 4 * POLL_TICK {
+        return delay;
+    }
+    let end = (now + delay).as_duration().unsigned_abs();
+    delay - Duration::from_nanos((end.as_nanos() % POLL_TICK.as_nanos()) as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_delays_end_on_a_tick_and_none_is_prolonged() {
+        let now = Timestamp::from_millisecond(1_000_120).unwrap();
+        for (delay, expected) in [(450, 450), (4_900, 4_880), (5_300, 4_880), (5_380, 5_380)] {
+            let delay = batched(Duration::from_millis(delay), now);
+            assert_eq!(delay, Duration::from_millis(expected));
+        }
+    }
 }

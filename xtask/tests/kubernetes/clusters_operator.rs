@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use quorate_world::condition;
 use serde_json::{Value, json};
 
+use crate::charts::charts_hold_what_the_files_hold;
 use crate::cluster::{Cluster, Running, load_image, run, skipped, turn, wait};
 use crate::install::{PROMETHEUS, SYSTEM, definitions_are_installed, path};
 use crate::watched::prometheus_has_an_operator;
@@ -20,6 +21,7 @@ fn two_releases_work_side_by_side_with_their_own_settings() -> Result<()> {
     }
     let _turn = turn();
     let cluster = Running::up()?;
+    charts_hold_what_the_files_hold(&cluster)?;
     definitions_are_installed(&cluster)?;
     prometheus_has_an_operator(&cluster)?;
     load_image(&[])?;
