@@ -3,6 +3,9 @@
 use crate::group;
 use crate::slo::{KindPanels, Panel, Section};
 
+/// Followers learn of a commit only with the next message, so their commit latency says little.
+const IS_LEADER: &str = "quorate_group_groups_led{$pods} > 0";
+
 pub(super) fn panels() -> KindPanels {
     let p99 = |histogram: &str| {
         format!(
@@ -13,9 +16,15 @@ pub(super) fn panels() -> KindPanels {
         Panel::chart(
             "Commit latency (p99)",
             "s",
-            "Time from appending an entry to committing it.",
+            "Time from appending an entry to committing it, on the leader.",
         )
-        .query(p99("quorate_group_commit_seconds"), "{{pod}}"),
+        .query(
+            format!(
+                "{} and on (pod) {IS_LEADER}",
+                p99("quorate_group_commit_seconds")
+            ),
+            "{{pod}}",
+        ),
         Panel::chart(
             "Log fsync latency (p99)",
             "s",
