@@ -1,8 +1,8 @@
-//! A member for the tests of supervision (`tests/host`), and nothing else: it serves the health listener and keeps
-//! no data. `cargo test` builds it; nothing ships it.
+//! A fake member for the supervision tests (`tests/host`). It serves only the health listener and stores no data.
+//! `cargo test` builds it, and it is not shipped.
 //!
-//! Arguments: `crash` ends it at once with code 3, `unready` answers 503 to `/readyz`. Each start is noted in `starts`
-//! in its data folder; a second process on the same folder notes `DOUBLE`.
+//! Arguments: `crash` exits at once with code 3, and `unready` returns 503 on `/readyz`. Each start is recorded in `starts`
+//! in its data folder. A second process on the same folder records `DOUBLE`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};
@@ -43,7 +43,7 @@ fn main() -> std::io::Result<()> {
 
     let listener = TcpListener::bind((variable("QUORATE_BIND_ADDRESS"), 7073))?;
     for stream in listener.incoming() {
-        // Whoever hangs up early is no reason to end.
+        // Ignore clients that disconnect early.
         let _ = stream.and_then(|stream| answer(stream, has("unready"), &variable("QUORATE_NAME")));
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! What the command takes.
+//! Command-line arguments and their help texts.
 
 use std::ffi::OsStr;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use crate::template::Template;
 use crate::version::VersionArgs;
 use crate::wait::WaitArgs;
 
-/// Runs Quorate's resources on this machine, and looks after them.
+/// Runs and manages Quorate resources on this machine.
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
@@ -28,14 +28,14 @@ pub(crate) struct Quorate {
     pub command: Command,
 }
 
-/// Where everything is kept.
+/// Selects the state folder.
 #[derive(Debug, Args)]
 pub(crate) struct StateArgs {
-    /// Where everything is kept: objects, volumes, logs and the socket of the running `up`. Only which folder has which
-    /// loopback addresses is noted for all of the machine, in /tmp/quorate-subnets.
+    /// The state folder: objects, volumes, logs and the socket of the running `up`. Only the loopback addresses assigned to
+    /// each folder are recorded outside it, in /tmp/quorate-subnets.
     /// [default: $XDG_STATE_HOME/quorate, else ~/.local/state/quorate]
     #[arg(long, env = "QUORATE_STATE_DIR", global = true, value_name = "DIR",
-        // Empty is as good as unset, as with the XDG variables; the parser for paths refuses it.
+        // An empty value counts as unset, as with the XDG variables. The default path parser would reject it.
         value_parser = OsStringValueParser::new().map(PathBuf::from))]
     pub state_dir: Option<PathBuf>,
 }
@@ -44,10 +44,10 @@ pub(crate) struct StateArgs {
 pub(crate) enum Command {
     /// Runs resources as processes on this machine until Ctrl-C or SIGTERM.
     ///
-    /// Members that an earlier `up` left running (it was killed) are adopted, not started again. The first Ctrl-C
-    /// stops the members gently, a second one at once.
+    /// Members left running by a killed `up` are adopted, not restarted. The first Ctrl-C stops the members gracefully,
+    /// and a second one kills them.
     #[command(
-        after_help = "Examples:\n  quorate example cache | quorate up -f -\n  quorate up -f mine.yaml --state-dir /tmp/mine --image raft:2=./next-build\n  quorate up -f mine.yaml --observe        (with plots and alerts)\n  quorate up        (what the folder holds already)"
+        after_help = "Examples:\n  quorate example cache | quorate up -f -\n  quorate up -f mine.yaml --state-dir /tmp/mine --image raft:2=./next-build\n  quorate up -f mine.yaml --observe        (with dashboards and alerts)\n  quorate up        (runs the resources in the state folder)"
     )]
     Up(UpArgs),
     /// Prints an example resource of a kind, with every default in a comment.
@@ -57,26 +57,26 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate example\n  quorate example cache > mine.yaml\n  quorate example cache | quorate up -f -"
     )]
     Example(ExampleArgs),
-    /// Shows objects of the running `up`.
+    /// Lists objects of the running `up`.
     #[command(
         after_help = "Examples:\n  quorate get all\n  quorate get pods -o wide -w\n  quorate get pods -l app.kubernetes.io/instance=demo -o name\n  quorate get KIND NAME -o json\n  quorate get pod/NAME -o yaml\n  quorate get KIND NAME -o jsonpath='{.status.endpoints.client[0]}'"
     )]
     Get(GetArgs),
-    /// Tells everything about one object: spec, status, pods and events.
+    /// Shows the details of one object: spec, status, pods and events.
     #[command(after_help = "Example:\n  quorate describe KIND NAME")]
     Describe(ObjectArgs),
-    /// Makes resources what the files say.
+    /// Creates or updates resources from manifests.
     ///
-    /// A field that a file does not state stays as it is, unless the file stated it when it was applied last: then it has
-    /// its default again. What changes is printed. After a bad document it goes on, and ends with 1.
+    /// A field that a manifest omits is left unchanged, unless the previously applied manifest set it: then it is reset to its
+    /// default. Changes are printed. After an invalid document the command continues, and exits with 1.
     #[command(
         after_help = "Examples:\n  quorate apply -f mine.yaml\n  quorate example cache | quorate apply -f -"
     )]
     Apply(ApplyArgs),
-    /// Tells what an `apply` would do, and changes nothing.
+    /// Shows what `apply` would do, without changing anything.
     ///
-    /// Each object that would be made or changed, with its lines; which members would restart, in which order and why; and what would
-    /// be refused, and by which predicate. The operator's own decisions say so, on what runs now; where nothing runs, on nothing.
+    /// Prints a diff of each object, which members would restart in which order and why, and which safety predicate would block
+    /// a step. The plan is a dry run of the operator against the running `up`, or against an empty state if none is running.
     #[command(after_help = "Example:\n  quorate plan -f mine.yaml")]
     Plan(PlanArgs),
     /// Sets the size of a resource, as `kubectl scale` does.
@@ -85,7 +85,7 @@ pub(crate) enum Command {
     /// number of members.
     #[command(after_help = "Example:\n  quorate scale KIND/NAME --members 5")]
     Scale(ScaleArgs),
-    /// Tells how an upgrade stands that `spec.rollout` leads by steps, and says what it waits for.
+    /// Shows, controls, restarts or undoes a rollout.
     #[command(
         after_help = "Examples:\n  quorate rollout status KIND/NAME\n  quorate rollout promote KIND/NAME\n  quorate rollout restart KIND/NAME\n  quorate rollout undo KIND/NAME"
     )]
@@ -95,29 +95,29 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate wait KIND/NAME --for=condition=Ready --timeout=2m\n  quorate wait KIND/NAME --for=jsonpath='{.status.readyReplicas}'=3\n  quorate wait pods -l app.kubernetes.io/instance=demo --for=delete"
     )]
     Wait(WaitArgs),
-    /// Deletes objects. The data of a resource stays or goes as its own retention policy says.
+    /// Deletes objects. A resource's data is kept or deleted according to its retention policy.
     #[command(
-        after_help = "Examples:\n  quorate delete KIND NAME\n  quorate delete pod NAME      (it comes back)\n  quorate delete -f mine.yaml"
+        after_help = "Examples:\n  quorate delete KIND NAME\n  quorate delete pod NAME      (the pod is recreated)\n  quorate delete -f mine.yaml"
     )]
     Delete(DeleteArgs),
     /// Prints a pod's log.
     #[command(after_help = "Example:\n  quorate logs POD -f")]
     Logs(LogsArgs),
-    /// Looks into topics, and writes to them.
+    /// Inspects Kafka topics and consumer groups, and produces records.
     #[command(
         visible_alias = "log",
         after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers"
     )]
     Kafka(TopicsArgs),
-    /// Breaks a resource of the running `up` on purpose.
+    /// Injects faults into a resource of the running `up`.
     #[command(
         after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"
     )]
     Chaos(ChaosArgs),
-    /// Shows what a kind does, on processes of this machine, and judges it.
+    /// Runs a demo of a kind on local processes, and checks the result.
     ///
-    /// It takes about a minute, tells what happens as it happens, and ends with 1 if it is not as it was to be shown. Without a name
-    /// it lists what there is to see. It has a folder of its own, and leaves nothing behind.
+    /// A demo takes about a minute, prints its progress, and exits with 1 if a check fails. Without a name, the command lists
+    /// the demos. Each runs in a temporary state folder, which is kept only on failure.
     #[command(after_help = "Examples:\n  quorate demo\n  quorate demo KIND NAME --brief")]
     Demo(DemoArgs),
     /// Prints the version of the CLI, and of `quorate up` if it is running.
@@ -142,12 +142,11 @@ pub(crate) struct UpArgs {
     /// any, the resources of the state folder run.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1..)]
     pub files: Vec<PathBuf>,
-    /// The binary that an image stands for; may be given often. An image without an entry is the kind's own binary,
-    /// beside `quorate` itself, then on PATH.
+    /// Maps an image to a local binary; repeatable. Any other image runs the kind's own binary, which is looked up next to
+    /// `quorate`, then on PATH.
     #[arg(long = "image", value_name = "NAME=PATH", value_parser = image_entry)]
     pub images: Vec<(String, PathBuf)>,
-    /// Starts Debian's Prometheus too: it records and alerts by the rules of each resource's objectives, and serves a page of
-    /// plots at this address.
+    /// Also starts Prometheus (from PATH) with each resource's SLO rules and alerts, and serves dashboards at this address.
     #[arg(
         long,
         value_name = "ADDRESS",
@@ -156,14 +155,14 @@ pub(crate) struct UpArgs {
         default_missing_value = "127.0.0.1:9095"
     )]
     pub observe: Option<SocketAddr>,
-    /// Lets `quorate chaos run` make the members' disks slow, or fail: a file system of ours (FUSE) lies before their volumes.
+    /// Mounts a FUSE file system over the volumes, so that `quorate chaos run` can inject disk latency and errors.
     #[arg(long)]
     pub chaos: bool,
     /// Opens a copy of a state folder although the original still exists. The copy gets its own addresses and runs
     /// independently.
     #[arg(long)]
     pub allow_copy: bool,
-    /// Tells details too: what each step waits for, and which fields have no effect on this machine.
+    /// Prints details: what each step waits for, and which fields have no effect on this machine.
     #[arg(short, long)]
     pub verbose: bool,
 }
@@ -176,7 +175,7 @@ pub(crate) struct ExampleArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct GetArgs {
-    /// KIND, or KIND/NAME: a kind's name, plural or short name, or pods and what else resources are made of.
+    /// KIND, or KIND/NAME. KIND is the name, plural or short name of a Quorate kind or a built-in kind such as pods.
     ///
     /// Separate several kinds with commas. `all` selects Quorate's kinds, pods, services and StatefulSets.
     pub kind: String,
@@ -191,13 +190,13 @@ pub(crate) struct GetArgs {
     /// Omits the header of tables.
     #[arg(long)]
     pub no_headers: bool,
-    /// Where it lives.
+    /// The namespace.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
-    /// In all namespaces.
+    /// Lists objects in all namespaces.
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
-    /// How to print it: a table when absent.
+    /// The output format. The default is a table.
     ///
     /// `jsonpath=TEMPLATE` renders a JSONPath template, as kubectl does. A template of only one field fails if it is missing.
     #[arg(short, long, value_name = "FORMAT", value_parser = OutputParser)]
@@ -254,9 +253,9 @@ fn json_path(text: &str) -> Result<Output, String> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// The object, or a List.
+    /// The object or a List, as JSON.
     Json,
-    /// The same in YAML.
+    /// The object or a List, as YAML.
     Yaml,
     /// A table with more columns.
     Wide,
@@ -268,9 +267,9 @@ pub(crate) enum Format {
 pub(crate) struct ObjectArgs {
     /// KIND, or KIND/NAME.
     pub kind: String,
-    /// Which.
+    /// The object's name, unless given as KIND/NAME.
     pub name: Option<String>,
-    /// Where it lives.
+    /// The namespace.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
 }
@@ -301,7 +300,7 @@ pub(crate) struct PlanArgs {
     /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1.., required = true)]
     pub files: Vec<PathBuf>,
-    /// Shows every line of new objects too.
+    /// Also prints the full contents of new objects.
     #[arg(long)]
     pub whole: bool,
 }
@@ -310,7 +309,7 @@ pub(crate) struct PlanArgs {
 pub(crate) struct ScaleArgs {
     /// KIND/NAME, or KIND.
     pub kind: String,
-    /// Which, when it is not in KIND/NAME.
+    /// The resource's name, unless given as KIND/NAME.
     pub name: Option<String>,
     /// The new size: shards for a cache, members for the other kinds.
     #[arg(
@@ -320,7 +319,7 @@ pub(crate) struct ScaleArgs {
         allow_negative_numbers = true
     )]
     pub replicas: i64,
-    /// Where it lives.
+    /// The namespace.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
 }
@@ -333,13 +332,13 @@ pub(crate) struct RolloutArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RolloutCommand {
-    /// Tells how it stands.
+    /// Shows the status of the rollout.
     Status(ObjectArgs),
-    /// Lets an upgrade that waits for a person go on to its next step.
+    /// Advances a paused canary rollout to its next step.
     Promote(ObjectArgs),
-    /// Puts back what ran before, and keeps to it until the spec asks for something else.
+    /// Rolls a canary rollout back. The previous revision stays until the spec changes.
     Abort(ObjectArgs),
-    /// Tries again what was taken back, or analyses again what could not be judged.
+    /// Retries a rollout that was rolled back, or repeats an inconclusive analysis.
     Retry(ObjectArgs),
     /// Restarts all members with a rolling upgrade, one at a time.
     Restart(ObjectArgs),
@@ -352,7 +351,7 @@ pub(crate) struct DeleteArgs {
     /// KIND, or KIND/NAME.
     #[arg(required_unless_present = "files", conflicts_with = "files")]
     pub kind: Option<String>,
-    /// Which.
+    /// Object names, or more KIND/NAME.
     pub names: Vec<String>,
     /// YAML or JSON files, or directories of them; `-` is standard input. At most 8 MiB and 5000 documents in all.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1..)]
@@ -360,10 +359,10 @@ pub(crate) struct DeleteArgs {
     /// Selects objects by label, such as app=a,tier!=b.
     #[arg(short = 'l', long, conflicts_with = "files")]
     pub selector: Option<LabelSelector>,
-    /// Where they live.
+    /// The namespace.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
-    /// Returns at once, not when the object is gone.
+    /// Returns without waiting until the object is gone.
     #[arg(long)]
     pub no_wait: bool,
 }
@@ -372,13 +371,13 @@ pub(crate) struct DeleteArgs {
 pub(crate) struct LogsArgs {
     /// The pod.
     pub pod: String,
-    /// Goes on printing what is added.
+    /// Streams new log lines.
     #[arg(short, long)]
     pub follow: bool,
-    /// Only the last lines.
+    /// Prints only this many of the last lines.
     #[arg(long, value_name = "LINES")]
     pub tail: Option<usize>,
-    /// Where it lives.
+    /// The namespace.
     #[arg(short, long, default_value = "default")]
     pub namespace: String,
 }
@@ -404,11 +403,11 @@ EOF";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChaosCommand {
-    /// Does to members what a file for Chaos Mesh says, and tells what the resource made of it.
+    /// Runs a Chaos Mesh experiment on local members, and reports how the resource reacted.
     ///
-    /// Members can be killed and stopped, and parted where this is run as root; their disks can ail beside an `up --chaos`. It
-    /// waits until the resource is Ready before and after, and ends with 1 if a condition that the file expects did not come. Beside
-    /// an `up --observe` it tells which alerts there were. Ctrl-C ends the fault too.
+    /// Members can be killed, paused or partitioned (needs root). Disk faults need `up --chaos`. The command waits until the
+    /// resource is Ready before and after the fault, and exits with 1 if an expected condition is not observed. With
+    /// `up --observe` it also reports the alerts that fired. Ctrl-C removes the fault.
     #[command(after_help = CHAOS_RUN_EXAMPLE)]
     Run(ChaosRunArgs),
 }
@@ -417,18 +416,18 @@ pub(crate) enum ChaosCommand {
 pub(crate) struct ChaosRunArgs {
     /// One experiment, as YAML or JSON; `-` is standard input.
     pub file: PathBuf,
-    /// For how long, whatever the file says.
+    /// Overrides the experiment's duration.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub seconds: Option<u64>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct DemoArgs {
-    /// Of which kind.
+    /// The kind.
     pub kind: Option<String>,
-    /// Which.
+    /// The demo to run.
     pub name: Option<String>,
-    /// In some seconds: less of it is shown.
+    /// Runs a shortened demo that takes a few seconds.
     #[arg(long, requires = "name")]
     pub brief: bool,
 }

@@ -11,7 +11,7 @@ use crate::get::one;
 use crate::manifest::{self, label};
 use crate::selection::queries;
 
-/// So long a deletion goes without a word.
+/// How long a deletion may take before a notice is printed.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// `control` may be `None` only for a client dry run.
@@ -45,7 +45,7 @@ pub(crate) async fn apply(control: Option<&Control>, args: &ApplyArgs) -> anyhow
     tally.end("applied")
 }
 
-/// Prints what changed; what will be missed, to standard error.
+/// Prints the changed fields, and the warnings to standard error.
 pub(crate) fn tell(difference: &Difference) {
     for field in &difference.fields {
         println!("  {field}");
@@ -92,7 +92,7 @@ pub(crate) async fn delete(control: &Control, args: &DeleteArgs) -> anyhow::Resu
             }
             ensure!(
                 args.selector.is_some(),
-                "say which: {} NAME, or -l SELECTOR",
+                "specify a name: {} NAME, or -l SELECTOR",
                 resource.singular
             );
             let objects = query.list(control).await?;
@@ -142,7 +142,7 @@ async fn delete_one(
     Ok(())
 }
 
-/// Waits until this very object is there no more.
+/// Waits until the object with this UID no longer exists.
 async fn gone(
     control: &Control,
     resource: &ResourceType,
@@ -155,7 +155,7 @@ async fn gone(
         if !told && begun.elapsed() > PATIENCE {
             told = true;
             eprintln!(
-                "waiting for the end of what uses it: a claim goes, with its data, when its pod goes (Ctrl-C ends the waiting alone)"
+                "waiting for deletion: a claim and its data are deleted only after the pod that uses it (Ctrl-C stops waiting, not the deletion)"
             );
         }
         match control.get(resource, Some(namespace), name).await {

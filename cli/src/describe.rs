@@ -1,4 +1,4 @@
-//! `quorate describe`.
+//! `quorate describe`: prints an object with its conditions, pods and events.
 
 use quorate_local::{Control, sorts};
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ pub(crate) async fn describe(control: &Control, args: ObjectArgs) -> anyhow::Res
         .into_iter()
         .filter(|event| &event["involvedObject"]["uid"] == uid)
         .collect();
-    // All are written in one form, which sorts as time does.
+    // All timestamps have the same format, so they sort as strings.
     events.sort_by(|one, other| {
         let (one, other) = (&one["lastTimestamp"], &other["lastTimestamp"]);
         one.as_str().cmp(&other.as_str())

@@ -1,4 +1,4 @@
-//! `quorate get`.
+//! `quorate get`: prints objects as tables, JSON, YAML, names or JSONPath.
 
 use std::io::Write;
 
@@ -99,7 +99,7 @@ fn tables(objects: &[Value], args: &GetArgs, qualify: bool) -> String {
     tables.collect::<Vec<_>>().join(separator)
 }
 
-/// Which fields the last file stated is of no use to a reader; kubectl hides it too.
+/// Removes `managedFields`, as kubectl does.
 pub(crate) fn hide_managers(object: &mut Value) {
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.remove("managedFields");
@@ -117,7 +117,7 @@ pub(crate) fn target<'a>(
         (None, name) => (kind, name),
     };
     if name.is_some_and(|name| name.contains('/')) {
-        bail!("no name has a `/`: write KIND/NAME, and name the namespace with -n");
+        bail!("a name cannot contain `/`: write KIND/NAME, and set the namespace with -n");
     }
     ensure!(
         name != Some(""),
@@ -131,11 +131,11 @@ pub(crate) fn target<'a>(
             .join(", ")
     };
     let resource = kind_named(kind)
-        .with_context(|| format!("there is no kind `{kind}` here; known are {}", known()))?;
+        .with_context(|| format!("there is no kind `{kind}` here; choose one of {}", known()))?;
     Ok((resource, name))
 }
 
-/// The one object that is meant.
+/// Like [`target`], but the name is required.
 pub(crate) fn one<'a>(
     kind: &'a str,
     name: Option<&'a str>,
@@ -143,11 +143,11 @@ pub(crate) fn one<'a>(
     let (resource, name) = target(kind, name)?;
     Ok((
         resource,
-        name.with_context(|| format!("say which: {} NAME", resource.singular))?,
+        name.with_context(|| format!("specify a name: {} NAME", resource.singular))?,
     ))
 }
 
-/// A table of objects, head first.
+/// A table of objects, with its header.
 pub(crate) fn rows(
     resource: &ResourceType,
     items: &[Value],
@@ -209,7 +209,7 @@ pub(crate) fn yaml(value: &Value) -> anyhow::Result<String> {
     })
 }
 
-/// To standard output; a reader that has seen enough (`| head`) is no error.
+/// Writes to standard output. A closed pipe (`| head`) is not an error.
 pub(crate) fn print(text: &str) -> anyhow::Result<()> {
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),

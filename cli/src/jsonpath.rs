@@ -99,7 +99,7 @@ pub(crate) fn plain(value: &Value) -> String {
         .map_or_else(|| value.to_string(), str::to_owned)
 }
 
-/// The values that the path names, as a table shows them: several are joined by commas; nothing is an empty text.
+/// The selected values as a table cell, joined by commas. Empty if nothing matches.
 pub(crate) fn text(object: &Value, path: &str) -> String {
     let values = path.parse().map(|path: JsonPath| path.select(object));
     let shown: Vec<_> = values.into_iter().flatten().map(show).collect();

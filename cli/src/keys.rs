@@ -1,4 +1,4 @@
-//! The keys of the live table.
+//! Keyboard input for the live table of `quorate up`.
 
 use std::future::pending;
 use std::io::{IsTerminal, stdin, stdout};
@@ -10,21 +10,21 @@ use rustix::termios::{
 };
 use tokio::time::{Interval, MissedTickBehavior, interval};
 
-/// Sooner than a person waits for a key.
+/// Short enough that a key press feels immediate.
 const PERIOD: Duration = Duration::from_millis(100);
 
-/// What the last line of the table says.
+/// The last line of the table.
 pub(crate) const HINT: &str = "?: help   q: quit";
 
 /// What `?` prints.
 pub(crate) const HELP: [&str; 4] = [
     "keys:",
-    "  q, Ctrl-C  stop the members; everything is kept, and the next `quorate up` goes on with it (once more: at once)",
+    "  q, Ctrl-C  stop the members and keep their data for the next `quorate up` (press again to kill them)",
     "  ?, h       this help",
     "in another terminal: `quorate describe KIND NAME`, `quorate logs POD -f`, `quorate --help`",
 ];
 
-/// A key that means something.
+/// A key with a binding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Key {
     Help,
@@ -41,10 +41,10 @@ impl Key {
     }
 }
 
-/// The keyboard of whoever looks at the table; none where nobody does.
+/// The keyboard, if standard input and output are a terminal.
 pub(crate) struct Keyboard(Option<Terminal>);
 
-/// A terminal that hands each key over at once and does not show it. It is as before when this is dropped.
+/// A terminal in non-canonical mode without echo. Dropping it restores the previous mode.
 struct Terminal {
     before: Termios,
     looks: Interval,
@@ -56,12 +56,12 @@ impl Keyboard {
         Self(sees_the_table.then(Terminal::open).flatten())
     }
 
-    /// Whether there is one.
+    /// Whether keys can be read.
     pub fn is_there(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Waits for a key that means something. May be dropped and called again.
+    /// Waits for a bound key. Cancel-safe.
     pub async fn pressed(&mut self) -> Key {
         let Some(terminal) = &mut self.0 else {
             return pending().await;
@@ -83,7 +83,7 @@ impl Terminal {
         let before = tcgetattr(stdin()).ok()?;
         let mut keys = before.clone();
         keys.local_modes -= LocalModes::ICANON | LocalModes::ECHO;
-        // To read is not to wait.
+        // Make reads non-blocking.
         keys.special_codes[SpecialCodeIndex::VMIN] = 0;
         keys.special_codes[SpecialCodeIndex::VTIME] = 0;
         tcsetattr(stdin(), OptionalActions::Now, &keys).ok()?;
@@ -108,8 +108,7 @@ impl Drop for Terminal {
     }
 }
 
-/// A job in the background that reads from its terminal, or sets it, is stopped by the kernel. The shell that put it there
-/// has set the terminal as it likes it.
+/// The kernel stops a background job that reads or configures its terminal. The shell has already restored its own settings.
 fn is_in_foreground() -> bool {
     tcgetpgrp(stdin()).is_ok_and(|group| group == getpgrp())
 }

@@ -1,4 +1,4 @@
-//! What `up` shows while it runs: a table that is drawn again in its place on a terminal, lines elsewhere.
+//! The live output of `quorate up`: a table redrawn in place on a terminal, and plain lines otherwise.
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;
@@ -10,24 +10,24 @@ use quorate_local::{MemberRow, ResourceRow};
 use crate::keys::HINT;
 use crate::table::{GAP, align};
 
-/// How many of the lines that it printed a screen keeps, to show them again after a change of size.
+/// How many printed lines are kept for redrawing after a resize.
 const KEPT: usize = 200;
 
-/// The least of a cell of words that still tells something, in characters.
+/// The minimum width of a truncated text cell, in characters.
 const WORDS: usize = 15;
 
-/// So long a start may wait for what is just about to come. What needs somebody is told in a line of its own.
+/// How long not-ready messages are hidden at startup. Problems that need the user are printed on their own line.
 const START: Duration = quorate_local::START.unsigned_abs();
 
-/// Where `up` shows what it does.
+/// The output of `up`.
 #[derive(Debug)]
 pub(crate) struct Screen {
     terminal: bool,
     begun: Instant,
     coloured: bool,
-    /// Whether somebody can press a key.
+    /// Whether keyboard input is available.
     has_keys: bool,
-    /// How large the terminal was when the table was drawn.
+    /// The terminal size when the table was last drawn.
     size: Size,
     said: VecDeque<String>,
     drawn: Vec<Line>,
@@ -51,12 +51,12 @@ impl Screen {
         }
     }
 
-    /// Nobody listens to keys any more.
+    /// Stops showing the key hint.
     pub fn end_keys(&mut self) {
         self.has_keys = false;
     }
 
-    /// Prints a line that stays.
+    /// Prints a permanent line above the table.
     pub fn say(&mut self, line: &str) {
         let table = std::mem::take(&mut self.drawn);
         let begin = self.clear(table.len());
@@ -68,8 +68,8 @@ impl Screen {
         }
     }
 
-    /// What removes the table of so many lines. After a change of width nobody knows where it is: terminals wrap old
-    /// lines anew, and tmux does so a quarter of a second before it tells the new size. Then all is drawn again.
+    /// The escape sequence that erases a table of this many lines. After a width change its position is unknown: terminals
+    /// rewrap old lines, and tmux does so 250 ms before it reports the new size. The whole screen is then redrawn.
     fn clear(&mut self, table: usize) -> String {
         let size = Size::now();
         if std::mem::replace(&mut self.size, size).width != size.width {
@@ -81,7 +81,7 @@ impl Screen {
         }
     }
 
-    /// [`Screen::say`], with the time since the start before it.
+    /// [`Screen::say`], prefixed with the elapsed time.
     pub fn step(&mut self, line: &str) {
         self.say(&timed(self.begun.elapsed(), line));
     }
@@ -115,12 +115,12 @@ impl Screen {
 
     fn write(&self, text: &str) {
         let mut out = stdout();
-        // Nobody may be reading any more; the members are to be kept running all the same.
+        // The members must keep running even if the output is closed.
         let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     }
 }
 
-/// How a line is to be taken.
+/// The display style of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mood {
     Head,
@@ -138,7 +138,7 @@ struct Line {
 }
 
 impl Line {
-    /// The line as it is written.
+    /// The text with its colour codes.
     fn shown(&self, coloured: bool) -> String {
         let code = match self.mood {
             _ if !coloured => return self.text.clone(),
@@ -152,7 +152,7 @@ impl Line {
     }
 }
 
-/// By the convention of no-color.org; where nothing is a terminal no line is drawn at all.
+/// Follows no-color.org. Without a terminal the table is not drawn at all.
 fn is_coloured(no_color: Option<&OsStr>, term: Option<&OsStr>) -> bool {
     no_color.is_none_or(OsStr::is_empty) && term.is_some_and(|term| term != "dumb")
 }
@@ -197,8 +197,8 @@ fn mood(row: &MemberRow) -> Mood {
     }
 }
 
-/// Between the member's name and how its process is stands what members of its kind say of themselves. A narrow terminal
-/// shows the columns that one would miss most.
+/// The member table. The kind's own summary columns come between the name and the process state. A narrow terminal shows
+/// only the most important columns.
 fn table(rows: &[MemberRow], width: usize) -> Vec<Line> {
     let mut own: Vec<(&str, bool)> = Vec::new();
     for pair in rows.iter().flat_map(|row| &row.summary) {
@@ -243,16 +243,16 @@ fn table(rows: &[MemberRow], width: usize) -> Vec<Line> {
         .collect()
 }
 
-/// A column of the table: its head and a cell for each member.
+/// A table column: its header, then one cell per member.
 struct Column {
     weight: u8,
     cells: Vec<String>,
 }
 
-/// The weight of figures that move: they tell less than a role.
+/// The weight of counters that change constantly. They matter less than a role.
 const FIGURES: u8 = 1;
 
-/// The columns for which there is room, the weightiest first. Words that are longer than what is left are cut.
+/// The columns that fit, chosen by descending weight. Text that exceeds the remaining width is truncated.
 fn fitting(mut columns: Vec<Column>, width: usize) -> Vec<Column> {
     let mut order: Vec<usize> = (0..columns.len()).collect();
     order.sort_by_key(|&column| std::cmp::Reverse(columns[column].weight));
@@ -269,7 +269,7 @@ fn fitting(mut columns: Vec<Column>, width: usize) -> Vec<Column> {
                 .iter_mut()
                 .for_each(|cell| *cell = cut(cell, left - GAP));
         }
-        // Without a name the others say nothing, and figures less than what has no room.
+        // The name column is always shown. Counters are shown only if no more important column was dropped.
         let fits = needed <= left && (*weight > FIGURES || !lacks);
         if fits || is_cut || left == width + GAP {
             shown[column] = true;
@@ -283,7 +283,7 @@ fn fitting(mut columns: Vec<Column>, width: usize) -> Vec<Column> {
     columns
 }
 
-/// A line when a member is not as it was; figures that move all the time are no news.
+/// A log line if the member changed, ignoring counters.
 fn news(before: &[MemberRow], row: &MemberRow) -> Option<String> {
     let steady = |row: &MemberRow| {
         let mut row = row.clone();
@@ -315,7 +315,7 @@ fn news(before: &[MemberRow], row: &MemberRow) -> Option<String> {
     ))
 }
 
-/// A line with its time before it.
+/// Prefixes a line with the elapsed time.
 pub(crate) fn timed(elapsed: Duration, line: &str) -> String {
     format!("{:>6.1} s  {line}", elapsed.as_secs_f64())
 }
@@ -327,7 +327,7 @@ fn name(row: &MemberRow) -> String {
     }
 }
 
-/// An empty terminal with as many of these lines as leave room for the table.
+/// Clears the terminal, and reprints the last lines that fit above the table.
 fn anew(said: &VecDeque<String>, table: usize, size: Size) -> String {
     let mut room = size.height.saturating_sub(table + 1);
     let lines = said.iter().rev().take_while(|line| {
@@ -350,7 +350,7 @@ fn joined(lines: &[Line], coloured: bool) -> String {
         .collect()
 }
 
-/// A line that wraps would be two, and the table would creep. What is cut ends in a mark.
+/// Truncates with an ellipsis. A wrapped line would take two rows and shift the table on every redraw.
 fn cut(line: &str, width: usize) -> String {
     if line.chars().count() <= width {
         return line.to_owned();
@@ -361,7 +361,7 @@ fn cut(line: &str, width: usize) -> String {
         .collect()
 }
 
-/// Of the terminal, in characters.
+/// The terminal size, in characters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Size {
     width: usize,
@@ -410,7 +410,7 @@ mod tests {
             "{line}"
         );
         assert!(news(&[], &row("Leader", 2)).is_some());
-        // Another of the same name.
+        // The same name in another namespace.
         let elsewhere = MemberRow {
             namespace: "n".into(),
             ..row("Leader", 2)
@@ -457,7 +457,7 @@ mod tests {
         assert_eq!(heads(&member, 40), ["MEMBER", "ROLE", "READY", "ADDRESS"]);
         assert_eq!(heads(&member, 24), ["MEMBER", "STATE", "READY"]);
         assert_eq!(heads(&member, 5), ["MEMB\u{2026}"]);
-        // Long words leave the others their room.
+        // Long text does not displace other columns.
         member.state = "Damaged: its log lacks entries that it had acknowledged".into();
         assert_eq!(heads(&member, 60), ["MEMBER", "STATE", "READY", "ADDRESS"]);
         assert_eq!(heads(&member, 40), ["MEMBER", "ROLE", "READY", "ADDRESS"]);
@@ -482,7 +482,7 @@ mod tests {
             shown(80, 24),
             format!("{clear}one\ntwo\na line of 20 letters\nend\n")
         );
-        // Two of ten columns each, one that ends, three of the table and the line on which the cursor stands.
+        // Two rows for the wrapped line, one for `end`, three for the table and one for the cursor.
         assert_eq!(shown(10, 7), format!("{clear}a line of 20 letters\nend\n"));
         assert_eq!(shown(10, 6), format!("{clear}end\n"));
         assert_eq!(shown(10, 2), clear);

@@ -1,4 +1,4 @@
-//! The quorate command.
+//! The `quorate` command: parses the arguments and dispatches to a subcommand.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod args;
@@ -41,7 +41,7 @@ use commit_log::{TopicsArgs, log};
 fn main() -> ExitCode {
     let quorate = Quorate::parse();
     if let Command::Launch { folder } = &quorate.command {
-        // Before any thread exists: this process is about to become another program.
+        // Before any thread exists, because this process is about to exec the member.
         let (code, message) = become_member(folder);
         eprintln!("quorate: {message}");
         return ExitCode::from(u8::try_from(code).unwrap_or(1));
@@ -49,7 +49,7 @@ fn main() -> ExitCode {
     match run(quorate) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // One sentence: causes that repeat what stands before them are left out.
+            // Print one line, without causes that the text already contains.
             let mut text = error.to_string();
             for cause in error.chain().skip(1).map(ToString::to_string) {
                 if !text.contains(&cause) {
@@ -95,7 +95,7 @@ fn run(quorate: Quorate) -> anyhow::Result<()> {
     })
 }
 
-/// The folder that the flags and the environment name.
+/// The state folder selected by the flags and the environment.
 fn state_path(state: &StateArgs) -> anyhow::Result<std::path::PathBuf> {
     match state
         .state_dir
@@ -110,7 +110,7 @@ fn state_path(state: &StateArgs) -> anyhow::Result<std::path::PathBuf> {
     }
 }
 
-/// The way to the `up` of that folder; a folder that was never made has none.
+/// A client of the state folder's `up`. It first removes faults left by a killed `chaos run`.
 fn control(state: &StateArgs) -> anyhow::Result<Control> {
     let path = state_path(state)?;
     if !path.exists() {

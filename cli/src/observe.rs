@@ -1,5 +1,5 @@
-//! `quorate up --observe`: a Prometheus that follows the members by the rules of their objectives, as one in a cluster does,
-//! and serves a page of ours with the same plots as Grafana.
+//! `quorate up --observe`: runs a Prometheus that scrapes the members and evaluates their SLO rules, as in a cluster.
+//! It also serves a page with the same panels as the Grafana dashboards.
 
 mod runbooks;
 
@@ -20,14 +20,14 @@ use tokio::task::JoinHandle;
 
 const PROGRAM: &str = "prometheus";
 const PAGE: &str = include_str!("observe/page.html");
-/// Members are asked so often, and rules worked through: on one machine neither is dear, and people watch.
+/// The scrape and evaluation interval. It is short because both are cheap on one machine, and a user is watching.
 const EVERY: &str = "5s";
-/// Where it says at which address it is.
+/// The file that records Prometheus's address.
 const ADDRESS: &str = "address";
-/// What has changed is looked for so often.
+/// How often targets and specs are checked for changes.
 const LOOKS: Duration = Duration::from_secs(2);
 
-/// Whether it could be started, before anything is.
+/// Checks that Prometheus can be started, before anything else is.
 pub(crate) fn check(address: SocketAddr) -> anyhow::Result<()> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let is_there = std::env::split_paths(&path).any(|folder| folder.join(PROGRAM).is_file());
@@ -36,25 +36,25 @@ pub(crate) fn check(address: SocketAddr) -> anyhow::Result<()> {
         "--observe needs Prometheus, which is not installed: apt-get install prometheus"
     );
     TcpListener::bind(address).with_context(|| {
-        format!("--observe cannot have {address}; name another with --observe=ADDRESS:PORT")
+        format!("--observe cannot listen on {address}; choose another with --observe=ADDRESS:PORT")
     })?;
     Ok(())
 }
 
-/// Where the Prometheus of this folder's `up` is, if there was one at last: whoever asks it bears that nobody answers.
+/// The last recorded Prometheus address of this state folder. It may be stale.
 pub(crate) fn address(dir: &StateDir) -> Option<SocketAddr> {
     let address = fs::read_to_string(dir.observe().join(ADDRESS)).ok()?;
     address.parse().ok()
 }
 
-/// A running Prometheus. It ends with this.
+/// A running Prometheus, killed on drop.
 pub(crate) struct Observer {
     folder: PathBuf,
     address: SocketAddr,
     process: Child,
-    /// What it says of objectives is heeded by who upgrades and scales.
+    /// The task that feeds SLO state to rollouts and autoscaling.
     heeded: JoinHandle<()>,
-    /// The specs that its rules and plots are made of.
+    /// The specs from which the rules and dashboards were generated.
     specs: Vec<[Value; 2]>,
     scraped: Value,
     next: Instant,
@@ -65,7 +65,7 @@ impl Observer {
     pub fn start(node: &Arc<Node>, address: SocketAddr) -> anyhow::Result<Self> {
         let folder = node.dir.observe();
         let page = folder.join("page");
-        fs::create_dir_all(&page).with_context(|| format!("cannot make {}", page.display()))?;
+        fs::create_dir_all(&page).with_context(|| format!("cannot create {}", page.display()))?;
         fs::write(page.join("index.html"), PAGE)?;
         runbooks::write(&page.join("runbooks")).context("cannot write the runbooks")?;
         fs::write(folder.join(ADDRESS), address.to_string())?;
@@ -82,7 +82,7 @@ impl Observer {
         });
         fs::write(folder.join("prometheus.json"), configuration.to_string())?;
         let log = File::create(folder.join("prometheus.log"))?;
-        // It shall not outlive an `up` that is killed: the next one could not have its address.
+        // It must not outlive a killed `up`, or the next one could not bind its address.
         let process = Command::new("setpriv")
             .args(["--pdeathsig", "KILL", "--", PROGRAM])
             .arg("--config.file=prometheus.json")
@@ -95,7 +95,7 @@ impl Observer {
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()
-            .context("cannot start Prometheus by `setpriv`, of Debian's package util-linux")?;
+            .context("cannot start Prometheus with `setpriv` (Debian package util-linux)")?;
         let heeding = Arc::clone(node);
         Ok(Self {
             folder,
@@ -109,7 +109,7 @@ impl Observer {
         })
     }
 
-    /// Tells it of members and resources that came and went; answers what people should hear.
+    /// Updates the scrape targets and rules. Returns a message for the user, if any.
     pub fn follow(&mut self, node: &Node) -> Option<String> {
         if self.has_ended || Instant::now() < self.next {
             return None;
@@ -119,12 +119,12 @@ impl Observer {
             self.has_ended = true;
             let log = self.folder.join("prometheus.log");
             return Some(format!(
-                "Prometheus ended ({status}): {} says why",
+                "Prometheus exited ({status}): see {}",
                 log.display()
             ));
         }
         let told = self.tell(node).err();
-        told.map(|error| format!("Prometheus is not told what runs: {error:#}"))
+        told.map(|error| format!("cannot update the Prometheus configuration: {error:#}"))
     }
 
     fn tell(&mut self, node: &Node) -> anyhow::Result<()> {
@@ -136,7 +136,7 @@ impl Observer {
         let specs = specs(node);
         if self.specs != specs {
             write_rules(&self.folder, node, self.address)?;
-            // It watches the other file by itself.
+            // Only rules need a reload: Prometheus watches the targets file.
             signal(self.process.id().cast_signed(), Signal::HUP)?;
             self.specs = specs;
         }
@@ -163,7 +163,7 @@ impl Drop for Observer {
     }
 }
 
-/// Which specs there are, by UID and generation: to make rules of them is dear.
+/// The UID and generation of each resource, to avoid regenerating rules, which is expensive.
 fn specs(node: &Node) -> Vec<[Value; 2]> {
     let resources = node.resources().into_iter();
     let specs = resources.map(|(_, resource)| {
@@ -195,7 +195,7 @@ fn write_rules(folder: &Path, node: &Node, address: SocketAddr) -> anyhow::Resul
     write(folder, "rules.json", &json!({ "groups": groups }))
 }
 
-/// As a whole or not at all.
+/// Writes a file atomically.
 fn write(folder: &Path, name: &str, content: &Value) -> anyhow::Result<()> {
     let (file, draft) = (folder.join(name), folder.join("draft"));
     fs::write(&draft, content.to_string())

@@ -1,4 +1,4 @@
-//! `quorate plan`.
+//! `quorate plan`: a dry run that shows object diffs and member actions.
 
 use quorate_local::{Act, Changed, Control, ControlError, Doing, Forecast, from_nothing, sorts};
 use serde_json::Value;
@@ -26,7 +26,7 @@ pub(crate) async fn plan(control: Option<&Control>, args: &PlanArgs) -> anyhow::
     tally.end("planned")
 }
 
-/// On what runs; where nothing does all of it is new.
+/// Plans against the running `up`, or against an empty state if there is none.
 async fn told(
     control: Option<&Control>,
     document: &Value,
@@ -37,7 +37,7 @@ async fn told(
             told => return Ok((told?, "")),
         }
     }
-    let beside = " (no `quorate up` runs here: all of it is new)";
+    let beside = " (no `quorate up` is running: everything is new)";
     Ok((from_nothing(document)?, beside))
 }
 
@@ -47,7 +47,7 @@ fn object_lines(forecast: &Forecast, whole: bool) -> Vec<String> {
         lines.extend(of_object(changed, whole));
     }
     if forecast.objects.is_empty() {
-        lines.push("    stay as they are".to_owned());
+        lines.push("    unchanged".to_owned());
     }
     lines
 }
@@ -61,13 +61,13 @@ fn lines(forecast: &Forecast, whole: bool) -> Vec<String> {
         .map(|act| format!("    {}", of_act(act)));
     lines.extend(acts);
     if forecast.acts.is_empty() {
-        lines.push("    stay as they are".to_owned());
+        lines.push("    unchanged".to_owned());
     }
     let ending = &forecast.ending;
     let then = if ending.is_ready {
         "then it is ready"
     } else {
-        "then it waits, and is not as specified"
+        "then it is blocked before it matches the spec"
     };
     lines.push(format!("  {then}: {}", ending.message));
     lines
@@ -80,7 +80,7 @@ fn of_object(changed: &Changed, whole: bool) -> Vec<String> {
         lines,
     } = changed;
     let mut told = match is_new {
-        true => vec![format!("    {object} is made")],
+        true => vec![format!("    {object} is created")],
         false => vec![format!("    {object} changes")],
     };
     if whole || !is_new {
@@ -97,7 +97,7 @@ fn of_act(act: &Act) -> String {
         Doing::Leave => format!("{to} leaves: {why}"),
         Doing::Act(name) => format!("{to}, {name}: {why}"),
         Doing::Refuse(predicate) => format!("  refused by {predicate}: {why}"),
-        Doing::Ask => format!("a person is asked, and says that it goes on: {why}"),
+        Doing::Ask => format!("the rollout pauses until you promote it: {why}"),
     }
 }
 
@@ -132,14 +132,14 @@ mod tests {
         };
         let told = lines(&forecast, false).join("\n");
         let expected = "  objects:
-    Service a is made
+    Service a is created
     StatefulSet a changes
       -a
       +b
   members:
     a-1 restarts: a-1 gets the new revision
       refused by NoLeader: nobody leads
-  then it waits, and is not as specified: nobody leads";
+  then it is blocked before it matches the spec: nobody leads";
         assert_eq!(told, expected);
         assert_eq!(lines(&forecast, true).len(), 11);
     }

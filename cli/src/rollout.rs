@@ -1,4 +1,4 @@
-//! `quorate rollout`.
+//! `quorate rollout`: shows and controls rollouts.
 
 mod restart;
 mod undo;
@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::args::{ObjectArgs, RolloutArgs, RolloutCommand};
 use crate::get::one;
 
-/// A round of the operator takes less.
+/// Longer than one reconcile takes.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 pub(crate) async fn rollout(control: &Control, args: RolloutArgs) -> anyhow::Result<()> {
@@ -61,7 +61,7 @@ async fn look(control: &Control, object: &ObjectArgs) -> anyhow::Result<Value> {
     Ok(found["status"].clone())
 }
 
-/// Answers what is asked now, and waits until the operator has heard it.
+/// Sends a command for the current rollout step, and waits until the operator has acted on it.
 async fn say(
     control: &Control,
     object: &ObjectArgs,
@@ -72,7 +72,7 @@ async fn say(
     let progress = |status: &Value| status["rollout"]["progress"].clone();
     let asked = progress(status);
     let since = asked["since"].as_str();
-    let since = since.context("no upgrade is under way that spec.rollout leads")?;
+    let since = since.context("no canary rollout (spec.rollout) is in progress")?;
     let phase = asked["phase"].as_str().unwrap_or_default();
     let fits = match word {
         Word::Promote => phase == "Paused",
@@ -98,27 +98,27 @@ async fn say(
         }
         ensure!(
             begun.elapsed() < PATIENCE,
-            "the operator has not heard it yet: see `quorate describe`"
+            "the operator has not acted on the command yet: see `quorate describe`"
         );
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
 
-/// How it stands, in a line.
+/// The rollout status in one line.
 fn told(status: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let rollout = &status["rollout"];
     if rollout.is_null() {
         let image = text(&status["stable"]["image"]);
         return match image.is_empty() {
-            true => "nothing is rolled out".to_owned(),
-            false => format!("nothing is rolled out: all members run {image}"),
+            true => "no rollout in progress".to_owned(),
+            false => format!("no rollout in progress: all members run {image}"),
         };
     }
     let (image, updated) = (text(&rollout["target"]["image"]), &rollout["updated"]);
     let progress = &rollout["progress"];
     let mut line = match progress["phase"].as_str() {
-        Some("RolledBack") => format!("{image} was taken back"),
+        Some("RolledBack") => format!("{image} was rolled back"),
         Some(phase) => {
             let step = progress["step"].as_i64().unwrap_or(0) + 1;
             format!("{image}: {phase} in step {step}, {updated} members run it")
@@ -147,7 +147,7 @@ mod tests {
         };
         assert_eq!(
             told(&json!({ "stable": { "image": "member:1" } })),
-            "nothing is rolled out: all members run member:1"
+            "no rollout in progress: all members run member:1"
         );
         assert_eq!(
             told(&status(json!({ "phase": "Analysing", "step": 0 }))),
@@ -155,7 +155,7 @@ mod tests {
         );
         assert_eq!(
             told(&status(json!({ "phase": "RolledBack", "message": "slow" }))),
-            "member:2 was taken back: slow"
+            "member:2 was rolled back: slow"
         );
     }
 }

@@ -1,8 +1,8 @@
-//! Columns of text.
+//! Aligned text tables.
 
 use jiff::Timestamp;
 
-/// The room between two columns.
+/// The spaces between two columns.
 pub(crate) const GAP: usize = 3;
 
 /// Lines of aligned columns; an empty cell is shown as `-`.
@@ -39,7 +39,7 @@ impl Widths {
     }
 }
 
-/// How long ago a time was, as kubectl says it.
+/// The age of a timestamp, in kubectl's format.
 pub(crate) fn age(time: &str, now: Timestamp) -> String {
     let Ok(then) = time.parse::<Timestamp>() else {
         return String::new();

@@ -1,4 +1,4 @@
-//! Many things asked for in one command: each is tried, and what failed is said where it did.
+//! Collects the errors of a command that processes many items and continues after a failure.
 
 use anyhow::bail;
 
@@ -29,7 +29,7 @@ pub(crate) fn summary(faults: &[String]) -> String {
     lines.join("\n")
 }
 
-/// What became of them so far.
+/// The errors so far.
 #[derive(Debug)]
 pub(crate) struct Tally {
     of: usize,
@@ -37,7 +37,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Of so many.
+    /// A tally for this many items.
     pub fn of(of: usize) -> Self {
         Self {
             of,
@@ -45,7 +45,7 @@ impl Tally {
         }
     }
 
-    /// One failed. The only one is told by [`Tally::end`].
+    /// Records and prints a failure. If there is only one item, [`Tally::finish`] reports it instead.
     pub fn fault(&mut self, words: String) {
         let words = shorten(&words);
         if self.of > 1 && self.faults.len() < MAX_SHOWN {
@@ -54,7 +54,7 @@ impl Tally {
         self.faults.push(words);
     }
 
-    /// An error when any failed; `done` is what was to be done, as `applied`.
+    /// Fails if any item failed. `done` is the verb for the message, such as `applied`.
     pub fn end(self, done: &str) -> anyhow::Result<()> {
         match (self.of, self.faults.as_slice()) {
             (_, []) => Ok(()),

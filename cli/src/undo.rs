@@ -1,5 +1,5 @@
-//! What a fault does to this machine is noted in the state folder before it is done. Who made the note holds it locked: one that
-//! nobody holds was left by a process that was killed, and whoever comes next undoes what stands there.
+//! A write-ahead journal of injected faults, in the state folder. Its writer holds a lock on it. An unlocked journal was left
+//! by a killed process, and the next command reverts its entries.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
@@ -12,16 +12,16 @@ use quorate_faults::{NetworkPartition, signal};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-/// What is undone when a fault is over.
+/// A change that must be reverted when the fault ends.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum Done {
     /// This process was stopped.
     Stopped(i32),
-    /// Nothing comes from the first address to the second.
+    /// Traffic from the first address to the second is blocked.
     Cut(IpAddr, IpAddr),
 }
 
-/// What this process does: a line for each.
+/// The journal of this process, with one entry per line.
 #[derive(Debug)]
 pub(crate) struct Note {
     path: PathBuf,
@@ -29,7 +29,7 @@ pub(crate) struct Note {
 }
 
 impl Note {
-    /// An empty one, among others in this folder.
+    /// Creates and locks an empty journal in this folder.
     pub fn begin(folder: &Path) -> anyhow::Result<Self> {
         let path = folder.join(std::process::id().to_string());
         let open = || -> io::Result<File> {
@@ -42,7 +42,7 @@ impl Note {
         Ok(Self { path, file })
     }
 
-    /// Before it is done.
+    /// Appends entries. Call it before making the changes.
     pub fn add(&mut self, done: &[Done]) -> anyhow::Result<()> {
         let mut lines = String::new();
         for it in done {
@@ -53,24 +53,24 @@ impl Note {
         written.with_context(|| format!("cannot write {}", self.path.display()))
     }
 
-    /// All of it is undone.
+    /// Deletes the journal after all entries were reverted.
     pub fn end(&self) {
-        // One that stays says what is undone once more, which does no harm.
+        // A leftover journal is only reverted again, which is harmless.
         let _ = fs::remove_file(&self.path);
     }
 }
 
-/// Undoes what was left behind in this folder; answers what people should hear of it.
+/// Reverts the abandoned journals in this folder, and returns messages for the user.
 pub(crate) fn undo(folder: &Path) -> Vec<String> {
     let notes = fs::read_dir(folder).into_iter().flatten().flatten();
     let told = notes.filter_map(|note| {
         let process = note.file_name();
         let whose = format!("`quorate chaos run` (process {})", process.display());
         match undo_one(&note.path()) {
-            Ok(true) => Some(format!("{whose} was killed: what it had broken is mended")),
+            Ok(true) => Some(format!("{whose} was killed: its faults were removed")),
             Ok(false) => None,
             Err(error) => Some(format!(
-                "{whose} was killed, and what it had broken cannot be mended: {error:#}"
+                "{whose} was killed, and its faults cannot be removed: {error:#}"
             )),
         }
     });
@@ -80,7 +80,7 @@ pub(crate) fn undo(folder: &Path) -> Vec<String> {
 /// Whether there was something to undo.
 fn undo_one(path: &Path) -> anyhow::Result<bool> {
     let file = match File::open(path) {
-        // Somebody was quicker.
+        // Another process reverted it first.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
         opened => opened?,
     };
@@ -90,17 +90,17 @@ fn undo_one(path: &Path) -> anyhow::Result<bool> {
     }
     let text = io::read_to_string(&file)?;
     if text.is_empty() {
-        // It is about to be locked.
+        // Its writer is about to lock it.
         return Ok(false);
     }
     let mut ways = BTreeSet::new();
-    // What is written by half was not done.
+    // A partly written entry was never applied.
     for done in text
         .lines()
         .filter_map(|line| serde_json::from_str(line).ok())
     {
         match done {
-            // Whoever has its number by now runs anyway.
+            // If the PID was reused, SIGCONT is harmless.
             Done::Stopped(process) => {
                 let _ = signal(process, Signal::CONT);
             }
@@ -111,7 +111,7 @@ fn undo_one(path: &Path) -> anyhow::Result<bool> {
     }
     NetworkPartition::leftover(ways)?.heal()?;
     match fs::remove_file(path) {
-        // Somebody had undone it all while this one opened it.
+        // Another process reverted it while this one was opening it.
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         removed => Ok(removed.map(|()| true)?),
     }
@@ -133,7 +133,7 @@ mod tests {
     fn what_was_left_behind_is_undone_and_what_is_in_force_is_not() {
         let folder = tempfile::tempdir().unwrap();
         let faults = folder.path().join("faults");
-        assert_eq!(undo(&faults), [""; 0], "nothing was ever broken");
+        assert_eq!(undo(&faults), [""; 0], "no fault was injected");
         let mut process = Command::new("sleep").arg("60").spawn().unwrap();
         let number = i32::try_from(process.id()).unwrap();
 
@@ -144,19 +144,19 @@ mod tests {
         while !stands_still(&process) {
             std::thread::yield_now();
         }
-        assert_eq!(undo(&faults), [""; 0], "whoever did it lives");
+        assert_eq!(undo(&faults), [""; 0], "the writer still holds the lock");
         assert!(stands_still(&process));
 
-        // As the end of its process does.
+        // Releases the lock, as process exit does.
         drop(note);
         let (mut told, dropped) = (undo(&faults), Instant::now());
-        // A process that another test starts has the file open, too, until it is its own program.
+        // A child forked by another test also holds the file until it execs.
         while told.is_empty() && dropped.elapsed() < Duration::from_secs(10) {
             told = undo(&faults);
         }
-        assert!(told.len() == 1 && told[0].ends_with("mended"), "{told:?}");
+        assert!(told.len() == 1 && told[0].ends_with("removed"), "{told:?}");
         assert!(!stands_still(&process));
-        assert_eq!(undo(&faults), [""; 0], "it is told once");
+        assert_eq!(undo(&faults), [""; 0], "it is reported once");
         process.kill().unwrap();
         process.wait().unwrap();
     }

@@ -1,4 +1,4 @@
-//! `quorate up`.
+//! `quorate up`: runs resources as local processes until it is stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -24,8 +24,8 @@ use crate::tally::{shorten, summary};
 use crate::undo::undo;
 
 const REFRESH: Duration = Duration::from_millis(500);
-/// So long may a start have failed before `up` gives up: a port that an ending member still holds is soon free, and a
-/// group that was formed before soon elects a leader without it.
+/// How long a start error must persist before `up` gives up. A terminating member soon releases its port, and an existing
+/// group soon elects a leader without it.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
@@ -41,14 +41,14 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     args.observe.map_or(Ok(()), observe::check)?;
     let dir = StateDir::create(&state_path(state)?)?;
     let lock = dir.lock()?;
-    // They end after the members, whose files lie there.
+    // Dropped after the members stop, because their files are on this mount.
     let _disks = disks(&dir.volumes(), args.chaos)?;
-    // Before anything is started: a signal at any time must end what was started.
+    // Install the handlers first: a signal at any time must stop whatever was started.
     let (mut interrupt, mut terminate) = (
         signal(SignalKind::interrupt())?,
         signal(SignalKind::terminate())?,
     );
-    let itself = std::env::current_exe().context("cannot find this program itself")?;
+    let itself = std::env::current_exe().context("cannot find the path of this executable")?;
     let path = path_wanted(&itself, std::env::var_os("PATH").unwrap_or_default());
     let launcher = vec![itself, "__launch".into()];
     let (mut up, mut notices) = Up::start_under(
@@ -89,7 +89,7 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
         up.node().dir.root().display(),
         in_folder(&up.node().dir)
     ));
-    // What is to run runs without it.
+    // The resources run even if Prometheus fails to start.
     let observer = args
         .observe
         .map(|address| Observer::start(up.node(), address));
@@ -149,10 +149,10 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     if up.gone().is_some() {
         up.order(Run::Kill);
     } else {
-        screen.say("stopping the members (once more: at once)");
+        screen.say("stopping the members (press Ctrl-C again to kill them)");
         up.order(Run::Drain);
     }
-    // Nobody looks at the resources any more: what they were is no news.
+    // The resources are no longer reconciled, so their stale status is hidden.
     let ended = loop {
         tokio::select! {
             ended = up.ended() => break ended,
@@ -168,10 +168,10 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     match failed {
         Some(reason) => bail!("{reason}"),
         None => {
-            screen.say("stopped; everything is kept: `quorate up` goes on with it");
+            screen.say("stopped; everything is kept: run `quorate up` to resume");
             ensure!(
                 refused.is_empty(),
-                "of the files this was refused: {}",
+                "some documents were refused: {}",
                 summary(&refused)
             );
             Ok(())
@@ -179,11 +179,11 @@ pub(crate) async fn up(state: &StateArgs, args: UpArgs) -> anyhow::Result<()> {
     }
 }
 
-/// What images stand for: by this table, else what is beside this program, or on the path.
+/// Resolves images to binaries: by this table, then next to this executable, then on PATH.
 pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
     let mut entries = std::collections::BTreeMap::new();
     for (name, path) in table {
-        // Members run elsewhere: a relative path would mean another file there.
+        // Members have another working directory, so the path must be absolute.
         let path = path
             .canonicalize()
             .with_context(|| format!("--image {name}={}", path.display()))?;
@@ -200,10 +200,10 @@ pub(crate) fn images(table: Vec<(String, PathBuf)>) -> anyhow::Result<Images> {
     Ok(images)
 }
 
-/// The members' disks, where these are to ail. What an `up` left of its own that was killed is taken away in any case.
+/// Mounts the fault-injecting file system if requested. A stale mount left by a killed `up` is always removed.
 fn disks(volumes: &Path, ail: bool) -> anyhow::Result<Option<FaultFs>> {
     let cannot = |what: &str| format!("cannot {what} a file system on {}", volumes.display());
-    unmount_if_stale(volumes).with_context(|| cannot("take away"))?;
+    unmount_if_stale(volumes).with_context(|| cannot("unmount"))?;
     if !ail {
         return Ok(None);
     }
@@ -222,20 +222,20 @@ async fn either(interrupt: &mut Signal, terminate: &mut Signal) {
     }
 }
 
-/// How far the start has come.
+/// The progress of startup.
 struct Start {
     /// When each resource was first seen.
     seen: BTreeMap<String, Instant>,
     ready: BTreeSet<String>,
-    /// What a command must add to mean this folder.
+    /// The flag that selects this state folder in a printed command.
     folder: String,
-    /// What makes `quorate` known to a shell that does not know it.
+    /// The command that puts `quorate` on PATH, if needed.
     path: Option<String>,
     hopeless_since: Option<Instant>,
 }
 
 impl Start {
-    /// Says once of each resource that it is ready, and what to try.
+    /// Announces once that a resource is ready, with commands to try.
     fn greet(&mut self, node: &Node, screen: &mut Screen) {
         for (sort, resource) in node.resources() {
             let [namespace, name] = ["namespace", "name"]
@@ -254,7 +254,7 @@ impl Start {
         }
     }
 
-    /// Why the start cannot succeed. Later failures are the members' own: they are retried.
+    /// Why startup cannot succeed. Once a resource has been ready, failures are retried instead.
     fn hopeless(&mut self, up: &Up) -> Option<String> {
         let reason = if self.ready.is_empty() {
             up.hopeless()
@@ -271,7 +271,7 @@ impl Start {
     }
 }
 
-/// Whether it is as its spec says, the latest one.
+/// Whether the resource is Ready for its current generation.
 pub(crate) fn is_ready(resource: &Value) -> bool {
     let conditions = resource["status"]["conditions"].as_array();
     conditions.into_iter().flatten().any(|condition| {
@@ -281,7 +281,7 @@ pub(crate) fn is_ready(resource: &Value) -> bool {
     })
 }
 
-/// What a command must add to mean this namespace.
+/// The flag that selects this namespace.
 fn in_namespace(namespace: &str) -> String {
     match namespace {
         "default" => String::new(),
@@ -289,7 +289,7 @@ fn in_namespace(namespace: &str) -> String {
     }
 }
 
-/// What a command must add to mean this folder, wherever it is typed: nothing when it is the default one.
+/// The flag that selects this state folder from any directory. Empty for the default folder.
 fn in_folder(dir: &StateDir) -> String {
     let default =
         state_path(&StateArgs { state_dir: None }).and_then(|path| Ok(path.canonicalize()?));
@@ -299,7 +299,7 @@ fn in_folder(dir: &StateDir) -> String {
     }
 }
 
-/// The command that makes `quorate` this program in a shell, unless it is that already.
+/// The shell command that puts this executable on PATH, unless it is already found there.
 fn path_wanted(itself: &Path, path: OsString) -> Option<String> {
     let found = std::env::split_paths(&path)
         .map(|folder| folder.join("quorate"))
@@ -312,7 +312,7 @@ fn path_wanted(itself: &Path, path: OsString) -> Option<String> {
     Some(format!("export PATH={folder}:\"$PATH\""))
 }
 
-/// As a shell must have it.
+/// Quotes a path for a shell.
 fn quoted(path: &Path) -> String {
     let path = path.display().to_string();
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+".contains(c);

@@ -1,4 +1,4 @@
-//! `quorate-cache`: a member, as it ships.
+//! `quorate-cache`: the member binary of a Cache.
 
 use std::process::ExitCode;
 

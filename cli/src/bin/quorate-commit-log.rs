@@ -1,4 +1,4 @@
-//! `quorate-commit-log`: a broker, as it ships.
+//! `quorate-commit-log`: the broker binary of a CommitLog.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `quorate-operator`: runs the operator until it is told to stop.
+//! `quorate-operator`: the Kubernetes operator binary.
 
 use clap::Parser;
 use quorate_manager::{Settings, run};

@@ -1,4 +1,4 @@
-//! `quorate-raft-cluster`: a member, as it ships.
+//! `quorate-raft-cluster`: the member binary of a RaftCluster.
 
 use std::process::ExitCode;
 

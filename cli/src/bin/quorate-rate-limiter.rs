@@ -1,4 +1,4 @@
-//! `quorate-rate-limiter`: a member, as it ships.
+//! `quorate-rate-limiter`: the member binary of a RateLimiter.
 
 use std::process::ExitCode;
 

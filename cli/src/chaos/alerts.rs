@@ -1,10 +1,10 @@
-//! Which alerts were expected, against which were told.
+//! Compares the alerts that an experiment expects with those that fired.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A row for each, for a fault that began so long ago: those that were expected (a list with commas), and those that were told, each
-/// with how long ago.
+/// One table row per alert. `expected` is a comma-separated list, `fired` holds how long ago each alert first fired, and
+/// `began` is how long ago the fault started.
 pub(super) fn rows(
     expected: &str,
     told: &BTreeMap<String, Duration>,
@@ -17,10 +17,10 @@ pub(super) fn rows(
     let rows = all.into_iter().map(|name| {
         let after = told.get(name).map(|ago| began.saturating_sub(*ago));
         let seen = match after {
-            None => "not told",
-            Some(Duration::ZERO) => "told before",
-            Some(_) if expected.contains(name) => "told",
-            Some(_) => "told, and not expected",
+            None => "not fired",
+            Some(Duration::ZERO) => "already firing",
+            Some(_) if expected.contains(name) => "fired",
+            Some(_) => "fired unexpectedly",
         };
         let after = after.filter(|after| !after.is_zero());
         let after = after.map(|after| format!("{:.1} s", after.as_secs_f64()));
@@ -42,10 +42,10 @@ mod tests {
         assert_eq!(
             rows,
             [
-                "A|told|70.0 s",
-                "B|not told|",
-                "C|told, and not expected|90.0 s",
-                "D|told before|"
+                "A|fired|70.0 s",
+                "B|not fired|",
+                "C|fired unexpectedly|90.0 s",
+                "D|already firing|"
             ]
         );
         assert!(super::rows("", &BTreeMap::new(), Duration::ZERO).is_empty());

@@ -1,4 +1,4 @@
-//! What a resource's conditions were expected to say, against what they said.
+//! Compares the conditions that an experiment expects with those observed on the resource.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ pub(super) struct Expected {
 }
 
 impl Expected {
-    /// Those of a list with commas.
+    /// Parses a comma-separated list.
     pub fn read(list: &str) -> anyhow::Result<Vec<Self>> {
         let all = list.split(',').map(str::trim);
         let all = all.filter(|text| !text.is_empty()).map(|text| {
@@ -40,11 +40,11 @@ impl Expected {
     }
 }
 
-/// What became of it so far. What holds before a fault is to hold throughout; all else is to come.
+/// Tracks the expected conditions. One that held before the fault must hold throughout, and any other must appear.
 #[derive(Debug)]
 pub(super) struct Watch {
     rows: Vec<Row>,
-    /// Since when it has been Ready.
+    /// When the resource last became Ready, relative to the start of the fault.
     ready_since: Option<Duration>,
 }
 
@@ -52,12 +52,12 @@ pub(super) struct Watch {
 struct Row {
     expected: Expected,
     held_before: bool,
-    /// When it was first seen to be otherwise than before.
+    /// When it was first seen to differ from its state before the fault.
     changed: Option<Duration>,
 }
 
 impl Watch {
-    /// Before the fault.
+    /// Records the state before the fault.
     pub fn begin(expected: &[Expected], resource: &Value) -> Self {
         let rows = expected.iter().map(|expected| Row {
             held_before: expected.holds(resource),
@@ -70,7 +70,7 @@ impl Watch {
         }
     }
 
-    /// The resource as it is so long after the fault began.
+    /// Records the resource's state at `at` after the start of the fault.
     pub fn look(&mut self, at: Duration, resource: &Value) {
         for row in &mut self.rows {
             if row.expected.holds(resource) != row.held_before {
@@ -80,26 +80,26 @@ impl Watch {
         self.ready_since = is_ready(resource).then(|| self.ready_since.unwrap_or(at));
     }
 
-    /// Whether nothing more is to come: it is Ready, and was all else.
+    /// Whether the resource is Ready and every expected condition has appeared.
     pub fn is_complete(&self) -> bool {
         let mut rows = self.rows.iter();
         self.ready_since.is_some() && rows.all(|row| row.held_before || row.changed.is_some())
     }
 
-    /// Whether all was as expected.
+    /// Whether every expectation was met.
     pub fn is_as_expected(&self) -> bool {
         let mut rows = self.rows.iter();
         self.is_complete() && rows.all(|row| row.held_before != row.changed.is_some())
     }
 
-    /// All of it, head first, when the fault was over so long after it began.
+    /// The result table with its header. `over` is when the fault ended, relative to its start.
     pub fn table(&self, over: Duration) -> Vec<Vec<String>> {
         let seconds = |time: Duration| format!("{:.1} s", time.as_secs_f64());
         let mut table = vec![["EXPECTED", "SEEN", "AFTER"].map(str::to_owned).to_vec()];
         table.extend(self.rows.iter().map(|row| {
             let seen = match (row.held_before, row.changed) {
                 (true, None) => "throughout",
-                (true, Some(_)) => "no more",
+                (true, Some(_)) => "lost",
                 (false, None) => "no",
                 (false, Some(_)) => "yes",
             };
@@ -109,7 +109,7 @@ impl Watch {
         }));
         let (seen, after) = match self.ready_since {
             None => ("no", String::new()),
-            Some(Duration::ZERO) => ("never was otherwise", String::new()),
+            Some(Duration::ZERO) => ("throughout", String::new()),
             Some(since) => {
                 let healed = seconds(since.saturating_sub(over));
                 let after = format!("{}, {healed} after the fault was over", seconds(since));
@@ -134,7 +134,7 @@ mod tests {
         ] } })
     }
 
-    /// What is said after a resource was Ready, was not for this reason from the first second on, and was again after three.
+    /// The result for a resource that was Ready, became unready for `reason` after 1 s, and recovered after 3 s.
     fn judged(expected: &str, reason: &str) -> (bool, String) {
         let mut watch = Watch::begin(
             &Expected::read(expected).unwrap(),
@@ -159,7 +159,7 @@ mod tests {
             ("Degraded=NoLeader", "NoLeader", true, "yes|1.0 s"),
             ("Ready=False", "NoLeader", true, "yes|1.0 s"),
             ("Degraded=NoLeader", "DiskSlow", false, "no|"),
-            ("Ready=True", "NoLeader", false, "no more|1.0 s"),
+            ("Ready=True", "NoLeader", false, "lost|1.0 s"),
         ] {
             let told = format!("{expected}|{seen}\n{again}");
             assert_eq!(judged(expected, reason), (is_good, told));
@@ -176,6 +176,6 @@ mod tests {
         assert!(watch.is_as_expected());
         let table = watch.table(Duration::from_secs(1));
         assert_eq!(table[1], ["Ready=True", "throughout", ""]);
-        assert_eq!(table[2], ["Ready again", "never was otherwise", ""]);
+        assert_eq!(table[2], ["Ready again", "throughout", ""]);
     }
 }

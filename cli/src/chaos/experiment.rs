@@ -1,4 +1,4 @@
-//! What a file for Chaos Mesh asks for, as far as it can be had on this machine.
+//! Parses the subset of Chaos Mesh experiments that can run on the local machine.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,29 +14,29 @@ use super::expected::Expected;
 const API_VERSION: &str = "chaos-mesh.org/v1alpha1";
 const FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
 
-/// What is done to whom, and what is to come of it.
+/// A fault, its victims and the expected outcome.
 #[derive(Debug)]
 pub(super) struct Experiment {
     pub victims: Choice,
     pub act: Act,
-    /// For how long; who is killed is so at once.
+    /// Zero for a kill.
     pub lasts: Duration,
-    /// Of the resource's conditions.
+    /// The conditions expected on the resource.
     pub expected: Vec<Expected>,
-    /// The names of the alerts that are told, where it lasts as long as the file says.
+    /// The alerts expected if the fault lasts for the file's duration, separated by commas.
     pub alerts: String,
 }
 
-/// What is done to the victims.
+/// The fault that is injected into the victims.
 #[derive(Debug)]
 pub(super) enum Act {
-    /// Their processes are killed.
+    /// Sends SIGKILL.
     Kill,
-    /// Their processes stand still.
+    /// Sends SIGSTOP.
     Stop,
-    /// Nothing passes between them and these, in this direction.
+    /// Drops traffic between the victims and these pods, in this direction.
     Part(Choice, Direction),
-    /// What lies where this is mounted in their pods cannot be used as it was, by these methods.
+    /// Delays or fails these file system methods on the volume mounted at this path.
     Ail {
         mounted: String,
         methods: Vec<String>,
@@ -44,7 +44,7 @@ pub(super) enum Act {
     },
 }
 
-/// Seen from the victims.
+/// The direction of a partition, relative to the victims.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Direction {
@@ -72,7 +72,7 @@ enum Mode {
     FixedPercent,
 }
 
-/// A field that is not known here would leave fewer pods: it is refused.
+/// Unknown fields are rejected, because ignoring one would select too many pods.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Selector {
@@ -82,7 +82,7 @@ struct Selector {
     label_selectors: BTreeMap<String, String>,
 }
 
-/// What is said beside the victims.
+/// The fields of the spec other than the pod selection.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Details {
@@ -99,18 +99,18 @@ struct Details {
 }
 
 impl Experiment {
-    /// Of a document; it lasts for these seconds, if there are any, whatever is said there.
+    /// Parses a document. `seconds` overrides its duration.
     pub fn read(document: &Value, seconds: Option<u64>) -> anyhow::Result<Self> {
         let kind = document["kind"].as_str().unwrap_or_default();
         ensure!(
             document["apiVersion"] == API_VERSION,
-            "{kind} is no experiment: those have apiVersion {API_VERSION}"
+            "{kind} is not a Chaos Mesh experiment: expected apiVersion {API_VERSION}"
         );
         let action = document["spec"]["action"].as_str().unwrap_or_default();
         if let Some(why) = lacking(kind, action) {
             let what = format!("{kind} {action}");
             let what = what.trim_end();
-            bail!("{what} cannot be had on this machine: {why}. Chaos Mesh has it on Kubernetes");
+            bail!("{what} is not supported on this machine: {why}. Use Chaos Mesh on Kubernetes");
         }
         let mut fields = document.as_object().into_iter().flat_map(Map::keys);
         if let Some(unknown) = fields.find(|name| !FIELDS.contains(&name.as_str())) {
@@ -146,15 +146,15 @@ impl Experiment {
             }
         }
         let act = match action.as_str() {
-            "partition" => Act::Part(target.context("spec.target says from whom")?, direction),
+            "partition" => Act::Part(target.context("spec.target is required for a partition")?, direction),
             "pod-failure" => Act::Stop,
             "latency" | "fault" => {
                 let symptom = match (delay, errno) {
                     (Some(delay), None) => FaultEffect::Slow(time(&delay).context("spec.delay")?),
                     (None, Some(errno)) => FaultEffect::Fails(errno),
-                    _ => bail!("spec.delay says how slow it is, or spec.errno how it fails"),
+                    _ => bail!("set exactly one of spec.delay and spec.errno"),
                 };
-                let mounted = volume_path.context("spec.volumePath says which volume")?;
+                let mounted = volume_path.context("spec.volumePath is required for a disk fault")?;
                 Act::Ail {
                     mounted,
                     methods,
@@ -167,7 +167,7 @@ impl Experiment {
             (Act::Kill, ..) => Duration::ZERO,
             (_, Some(seconds), _) => Duration::from_secs(seconds),
             (_, None, Some(text)) => time(&text).context("spec.duration")?,
-            (_, None, None) => bail!("spec.duration is missing: say for how long with --seconds"),
+            (_, None, None) => bail!("spec.duration is missing: set it or pass --seconds"),
         };
         Ok(Self {
             victims,
@@ -179,31 +179,31 @@ impl Experiment {
     }
 }
 
-/// What this machine lacks for it; nothing, if it can be had.
+/// Why an experiment cannot run locally, or `None` if it can.
 fn lacking(kind: &str, action: &str) -> Option<&'static str> {
     Some(match (kind, action) {
         ("PodChaos", "pod-kill" | "container-kill" | "pod-failure")
         | ("NetworkChaos", "partition")
         | ("IOChaos", "latency" | "fault") => return None,
         ("NetworkChaos", _) => {
-            "members speak over its loopback, which can be cut, and delays or loses nothing"
+            "loopback traffic can be partitioned, but not delayed or made lossy"
         }
-        ("IOChaos", _) => "what members write stays as it is: disks can be slow here, and fail",
-        ("TimeChaos", _) => "all of its processes have one clock",
+        ("IOChaos", _) => "only the latency and fault actions are implemented",
+        ("TimeChaos", _) => "all processes share one clock",
         ("StressChaos", _) => {
-            "members share its processors and its memory with all else that runs here"
+            "members share CPU and memory with every other process"
         }
         ("Schedule", _) => {
-            "nothing is repeated here; what it repeats can be run from a file of its own"
+            "scheduling is not implemented, so run the experiment from its own file"
         }
         ("Workflow", _) => {
-            "it has many steps; each that it can bear can be run from a file of its own"
+            "workflows are not implemented, so run each supported step from its own file"
         }
-        _ => "this is not known here",
+        _ => "unknown kind or action",
     })
 }
 
-/// What says who they are, taken out of the rest.
+/// Removes the pod selection fields from the spec and parses them.
 fn victims(spec: &mut Map<String, Value>) -> anyhow::Result<Choice> {
     let fields = ["mode", "value", "selector"].into_iter();
     let fields = fields.filter_map(|name| spec.remove_entry(name));
@@ -219,7 +219,7 @@ fn time(text: &str) -> anyhow::Result<Duration> {
 }
 
 impl Choice {
-    /// All whom it may hit.
+    /// All pods that match the selector.
     pub fn fitting<'p>(&self, pods: &'p [Value]) -> anyhow::Result<Vec<&'p Value>> {
         let Selector {
             namespaces,
@@ -239,12 +239,12 @@ impl Choice {
                 .map(|(name, value)| format!("{name}={value}"))
                 .collect();
             let (labels, namespaces) = (labels.join(", "), namespaces.join(" or "));
-            bail!("the file means pods that are not here: in {namespaces}, with {labels}");
+            bail!("the selector matches no pods in namespace {namespaces} with labels {labels}");
         }
         Ok(found)
     }
 
-    /// Whom it hits: where not all, chance says who.
+    /// Picks the victims at random from the matching pods.
     pub fn among<'p>(&self, pods: &'p [Value]) -> anyhow::Result<Vec<&'p Value>> {
         let mut found = self.fitting(pods)?;
         let number = self.number(found.len())?;
@@ -254,12 +254,12 @@ impl Choice {
         Ok(found)
     }
 
-    /// As Chaos Mesh counts.
+    /// The number of victims, computed as Chaos Mesh does.
     fn number(&self, of: usize) -> anyhow::Result<usize> {
         let value = || {
             let text = self.value.as_deref().unwrap_or_default();
             let value = text.parse().ok().filter(|value: &usize| *value > 0);
-            value.with_context(|| format!("value: \"{text}\" is no number above 0"))
+            value.with_context(|| format!("value: \"{text}\" is not a positive number"))
         };
         Ok(match self.mode {
             Mode::One => 1,
@@ -275,7 +275,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// From a package's folder, where cargo runs its tests.
+    /// Relative to the package folder, where cargo runs tests.
     const FILES: &str = "../chaos-mesh";
 
     fn pods(count: usize) -> Vec<Value> {
@@ -353,9 +353,9 @@ mod tests {
                     Ok(_) => run += 1,
                     Err(error) => {
                         let said = format!("{error:#}");
-                        let is_told = said.contains("cannot be had on this machine: ");
+                        let is_told = said.contains("is not supported on this machine: ");
                         assert!(
-                            is_told && !said.contains("not known"),
+                            is_told && !said.contains("unknown kind"),
                             "{}: {said}",
                             file.display()
                         );

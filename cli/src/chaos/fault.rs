@@ -1,4 +1,4 @@
-//! A fault in force: it ends when this is dropped, however that comes about.
+//! Injects a fault, and removes it when the guard is dropped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,17 +15,17 @@ use crate::undo::{Done, Note};
 
 #[derive(Debug)]
 pub(super) struct Fault {
-    /// Processes that stand still, by their pods' UIDs.
+    /// PIDs of the paused processes, by pod UID.
     stopped: BTreeMap<String, i32>,
     cut: Option<NetworkPartition>,
-    /// It ends with this process, also by a `kill -9`.
+    /// Ends with this process, even after `kill -9`.
     ailing: Option<DiskFaultGuard>,
-    /// For who comes after a `kill -9` of this process.
+    /// Lets the next command clean up if this process is killed.
     note: Note,
 }
 
 impl Fault {
-    /// Does it to the victims, who are some of these pods of an `up` with this folder.
+    /// Injects the fault into `victims`, a subset of `pods`.
     pub fn begin(
         act: &Act,
         victims: &[&Value],
@@ -68,19 +68,19 @@ impl Fault {
                 };
                 let ailing = DiskFaultGuard::inject(&dir.volumes(), &ail);
                 fault.ailing = Some(ailing.context(
-                    "disks ail only beside `quorate up --chaos`: start it so, with the same files",
+                    "disk faults need `quorate up --chaos`: restart it with that flag and the same files",
                 )?);
             }
         }
         Ok(fault)
     }
 
-    /// Who stands still is taken for dead after a while and started anew: that one is stopped too.
+    /// Pauses replacement processes too, because a paused member is eventually considered dead and restarted.
     pub fn hold(&mut self, pods: &[Value]) {
         for pod in pods {
             let stopped = uid(pod).and_then(|uid| self.stopped.get(uid));
             if stopped.is_some_and(|old| process(pod).is_ok_and(|new| new != *old)) {
-                // One that has ended already has a successor at the next look.
+                // If it has already exited, the next poll finds its replacement.
                 let _ = self.stop(pod);
             }
         }
@@ -98,7 +98,7 @@ impl Fault {
 impl Drop for Fault {
     fn drop(&mut self) {
         for process in self.stopped.values() {
-            // One that has ended needs it no more.
+            // The process may have exited.
             let _ = signal(*process, Signal::CONT);
         }
         self.ailing.take();
@@ -112,14 +112,14 @@ fn uid(pod: &Value) -> Option<&str> {
     pod["metadata"]["uid"].as_str()
 }
 
-/// The process of a pod.
+/// The PID of a pod's process.
 pub(crate) fn process(pod: &Value) -> anyhow::Result<i32> {
     let process = pod["metadata"]["annotations"][PID_ANNOTATION].as_str();
     let process = process.and_then(|process| process.parse().ok());
-    process.with_context(|| format!("{} does not run", pod["metadata"]["name"]))
+    process.with_context(|| format!("{} is not running", pod["metadata"]["name"]))
 }
 
-/// What is mounted there in a pod, as a folder among all volumes.
+/// The folder of the volume mounted at this path, relative to the volumes root.
 fn volume(pod: &Value, mounted: &str) -> anyhow::Result<PathBuf> {
     let (metadata, spec) = (&pod["metadata"], &pod["spec"]);
     let mounts = spec["containers"][0]["volumeMounts"].as_array();
@@ -134,7 +134,7 @@ fn volume(pod: &Value, mounted: &str) -> anyhow::Result<PathBuf> {
     folder.with_context(|| format!("{} has no volume at {mounted}", metadata["name"]))
 }
 
-/// From which address nothing comes to which.
+/// The (source, destination) address pairs to block.
 fn ways(
     victims: &[&Value],
     others: &[&Value],
@@ -157,7 +157,7 @@ fn ways(
             }
         }
     }
-    // Whoever is on both sides still hears itself.
+    // A pod on both sides can still reach itself.
     ways.retain(|(from, to)| from != to);
     Ok(ways)
 }

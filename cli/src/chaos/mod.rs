@@ -1,4 +1,4 @@
-//! `quorate chaos`: the experiments of Chaos Mesh, by this machine's own means.
+//! `quorate chaos`: runs Chaos Mesh experiments against local processes.
 
 mod alerts;
 mod expected;
@@ -26,11 +26,10 @@ use experiment::{Act, Experiment};
 use fault::Fault;
 pub(crate) use fault::process;
 
-/// How often is looked.
 const REFRESH: Duration = Duration::from_millis(200);
-/// So long a resource may take to be Ready, before and after.
+/// How long the resource may take to become Ready, before and after the fault.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// What conditions make of a fault they say within this time.
+/// How long conditions may take to reflect a fault.
 const SETTLED: Duration = Duration::from_secs(2);
 
 pub(crate) async fn chaos(control: &Control, args: ChaosArgs) -> anyhow::Result<()> {
@@ -46,7 +45,7 @@ pub(crate) async fn chaos(control: &Control, args: ChaosArgs) -> anyhow::Result<
     };
     let experiment = Experiment::read(document, args.seconds)
         .map_err(|error| anyhow::anyhow!(shorten(&format!("{error:#}"))))?;
-    // Before anything is broken: what is dropped with the future ends, and what a signal ends is not dropped.
+    // Install the handlers before injecting: the default action of a signal would skip the destructor that removes the fault.
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -56,7 +55,7 @@ pub(crate) async fn chaos(control: &Control, args: ChaosArgs) -> anyhow::Result<
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
-    bail!("interrupted: nothing is broken any more");
+    bail!("interrupted: the fault was removed");
 }
 
 async fn run(control: &Control, experiment: &Experiment) -> anyhow::Result<()> {
@@ -65,7 +64,7 @@ async fn run(control: &Control, experiment: &Experiment) -> anyhow::Result<()> {
     let resource = target.wait_ready(control).await?;
     let mut watch = Watch::begin(&experiment.expected, &resource);
 
-    // Whoever was started anew while that was waited for is another process.
+    // A member may have restarted with a new PID during the wait.
     let pods_now = pods(control).await?;
     let victims = experiment.victims.among(&pods_now)?;
     let begun = Instant::now();
@@ -94,23 +93,23 @@ async fn run(control: &Control, experiment: &Experiment) -> anyhow::Result<()> {
     print(&lines(&table))?;
     if !experiment.alerts.is_empty() {
         let who = match told {
-            Some(_) => "Alerts are told",
-            None => "`quorate up --observe` would tell of it",
+            Some(_) => "Alerts expected",
+            None => "Alerts expected with `quorate up --observe`",
         };
         println!(
-            "{who} where it lasts as long as the file says, some only under load: {}",
+            "{who} if the fault lasts for the file's duration (some only under load): {}",
             experiment.alerts
         );
     }
     ensure!(
         watch.is_as_expected(),
-        "{} did not bear it as expected",
+        "{} did not react as expected",
         target.label()
     );
     Ok(())
 }
 
-/// What is done, in words.
+/// A one-line description of the fault.
 fn words(experiment: &Experiment, victims: &[&Value]) -> String {
     let names = victims
         .iter()
@@ -120,8 +119,8 @@ fn words(experiment: &Experiment, victims: &[&Value]) -> String {
     match experiment.act {
         Act::Kill => format!("{names} killed"),
         Act::Stop => format!("{names} stopped for {seconds} s (Ctrl-C ends it)"),
-        Act::Part(..) => format!("{names} cut off for {seconds} s (Ctrl-C ends it)"),
-        Act::Ail { .. } => format!("disks of {names} ail for {seconds} s (Ctrl-C ends it)"),
+        Act::Part(..) => format!("{names} partitioned for {seconds} s (Ctrl-C ends it)"),
+        Act::Ail { .. } => format!("disk fault on {names} for {seconds} s (Ctrl-C ends it)"),
     }
 }
 
@@ -130,11 +129,11 @@ async fn pods(control: &Control) -> anyhow::Result<Vec<Value>> {
     let mut list = control.get(sort, None, None).await?;
     match list["items"].take() {
         Value::Array(pods) => Ok(pods),
-        _ => bail!("`quorate up` answered no list of pods"),
+        _ => bail!("`quorate up` did not return a list of pods"),
     }
 }
 
-/// The resource whose members are hit.
+/// The resource that owns the victims.
 struct Target<'p> {
     sort: &'static ResourceType,
     namespace: &'p str,
@@ -142,7 +141,7 @@ struct Target<'p> {
 }
 
 impl<'p> Target<'p> {
-    /// The one that has all of these pods.
+    /// The single resource that owns all of these pods.
     fn of(pods: &[&'p Value]) -> anyhow::Result<Self> {
         let mut owners = pods.iter().map(|pod| {
             let labels = &pod["metadata"]["labels"];
@@ -157,14 +156,14 @@ impl<'p> Target<'p> {
             Some(found)
         });
         let first = owners.next().flatten();
-        let first = first.context("the pods that the file means are no members of a resource")?;
+        let first = first.context("the selected pods are not members of a Quorate resource")?;
         let (label, namespace) = (first.label(), first.namespace);
         let is_only = owners.all(|other| {
             other.is_some_and(|other| other.label() == label && other.namespace == namespace)
         });
         ensure!(
             is_only,
-            "the file means pods of more than {label}: name one resource by the labels app.kubernetes.io/name and instance"
+            "the selector matches pods outside {label}: select one resource with the labels app.kubernetes.io/name and instance"
         );
         Ok(first)
     }
@@ -179,7 +178,7 @@ impl<'p> Target<'p> {
             .await
     }
 
-    /// Its alerts within this time, each with how long ago it was first told. Nobody knows, where no Prometheus follows it.
+    /// The alerts that fired within this time, each with how long ago it first fired. `None` without Prometheus.
     async fn told(
         &self,
         control: &Control,
@@ -199,7 +198,7 @@ impl<'p> Target<'p> {
             }
             ensure!(
                 begun.elapsed() < PATIENCE,
-                "{} is not Ready as it is: nothing was done to it",
+                "{} is not Ready, so no fault was injected",
                 self.label()
             );
             sleep(REFRESH).await;

@@ -1,4 +1,4 @@
-//! What `quorate kafka` takes.
+//! Arguments of `quorate kafka`.
 
 use std::path::PathBuf;
 
@@ -8,13 +8,13 @@ use clap::{Args, Subcommand};
 pub(crate) struct TopicsArgs {
     #[command(subcommand)]
     pub command: TopicsCommand,
-    /// Which CommitLog of the running `up`, if there are several.
+    /// The CommitLog to connect to, if the running `up` has several.
     #[arg(long, global = true, value_name = "NAME")]
     pub of: Option<String>,
-    /// Where it lives.
+    /// The namespace.
     #[arg(short, long, global = true, default_value = "default")]
     pub namespace: String,
-    /// Brokers that run elsewhere, or Kafka's: any of them do.
+    /// Bootstrap servers of a remote CommitLog or a Kafka cluster.
     #[arg(
         long,
         global = true,
@@ -23,26 +23,25 @@ pub(crate) struct TopicsArgs {
         conflicts_with = "of"
     )]
     pub at: Vec<String>,
-    /// The authority that signed the certificates of such brokers, in PEM form: TLS is spoken with them. What runs here is trusted by
-    /// what its resource names.
+    /// Enables TLS for `--at`, with this CA certificate in PEM format. A local CommitLog uses the CA that its spec names.
     #[arg(long, global = true, value_name = "FILE", requires = "at")]
     pub ca: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopicsCommand {
-    /// Lists topics; of one, who keeps and leads each partition.
+    /// Lists topics, or the leader, replicas and ISR of each partition of one topic.
     Topics {
-        /// Only this one, partition by partition.
+        /// The topic whose partitions to show.
         topic: Option<String>,
     },
-    /// Writes each line of standard input as a record.
+    /// Produces each line of standard input as a record.
     ///
-    /// A line is written when it is on the disks of all replicas that are in sync, once and in order, also when a broker dies meanwhile.
+    /// The producer is idempotent and uses acks=all: each line is written once and in order, even if a broker fails.
     Produce {
-        /// Where to. A topic that is not there is made.
+        /// The topic. It is created if it does not exist.
         topic: String,
-        /// What stands before this is the record's key. Records of one key go to one partition, the same as with other clients.
+        /// Splits each line into key and value at this separator. Keys are partitioned with murmur2, as in the Java client.
         #[arg(long, value_name = "SEPARATOR")]
         keys: Option<String>,
     },
@@ -50,29 +49,29 @@ pub(crate) enum TopicsCommand {
     Tail {
         /// The topic.
         topic: String,
-        /// So many of each partition.
+        /// The number of records per partition.
         #[arg(long, value_name = "RECORDS", default_value_t = 10)]
         tail: u64,
-        /// All that there is.
+        /// Prints all records.
         #[arg(long, conflicts_with = "tail")]
         all: bool,
-        /// Goes on printing what is added.
+        /// Streams new records.
         #[arg(short, long)]
         follow: bool,
-        /// Prints partition, offset and key, too.
+        /// Also prints partition, offset and key.
         #[arg(long)]
         keys: bool,
     },
-    /// Lists consumer groups: what they do, who is in, and how many records they have before them.
+    /// Lists consumer groups with their state, member count and lag.
     Groups,
-    /// Tells how far a group has come in each partition, and who reads it.
+    /// Shows a consumer group's committed offset, lag and consumer for each partition.
     Lag {
         /// The group.
         group: String,
     },
-    /// Reads all that there is, and looks whether it is whole: checksums, and no offset missing that was not compacted away.
+    /// Reads every record, verifies checksums, and checks that no offset is missing from an uncompacted topic.
     Verify {
-        /// Only these topics.
+        /// The topics to verify. The default is all.
         topics: Vec<String>,
     },
 }

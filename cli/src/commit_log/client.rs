@@ -1,4 +1,4 @@
-//! A client of Kafka's protocol, as far as somebody at a terminal needs one.
+//! A minimal blocking Kafka client for the CLI.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -11,27 +11,27 @@ use quorate_kafka::{ErrorCode, Reader, Request, encode_request, read_response};
 
 use super::tls::Trust;
 
-/// An answer comes within that, or nobody is there.
+/// The default connect and read timeout.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// No answer is larger, whatever a stranger says.
+/// Bounds the allocation for a response from an untrusted peer.
 const MOST_BYTES: u32 = 256 << 20;
 const MOST_ELEMENTS: usize = 10_000_000;
 
 /// A partition of a topic.
 pub type Partition = (String, i32);
 
-/// Whoever asks the brokers.
+/// A client with one connection per broker.
 pub struct Client {
-    /// Where to begin.
+    /// The bootstrap servers.
     seeds: Vec<String>,
-    /// If they speak TLS.
+    /// `None` for plaintext.
     trust: Option<Trust>,
     patience: Duration,
     brokers: BTreeMap<i32, String>,
     lines: BTreeMap<String, Line>,
 }
 
-/// A connection, whatever protects it.
+/// A plaintext or TLS stream.
 trait Stream: Read + Write {}
 impl<T: Read + Write> Stream for T {}
 
@@ -51,12 +51,12 @@ impl Client {
         }
     }
 
-    /// One that takes a broker for gone after so long.
+    /// Sets the connect and read timeout.
     pub fn waiting(self, patience: Duration) -> Self {
         Self { patience, ..self }
     }
 
-    /// These topics, or all; also learns where the brokers are.
+    /// Fetches the metadata of these topics, or of all, and refreshes the broker addresses.
     pub fn topics(
         &mut self,
         names: Option<&[String]>,
@@ -79,12 +79,12 @@ impl Client {
         Ok(answer.topics)
     }
 
-    /// Everybody who is there, as far as the last answer about topics told.
+    /// The broker IDs in the last metadata response.
     pub fn brokers(&self) -> Vec<i32> {
         self.brokers.keys().copied().collect()
     }
 
-    /// Where partitions begin or end, by their time in [`ListOffsetsPartition`]. Those that nobody leads are left out.
+    /// The earliest or latest offsets, selected by a [`ListOffsetsPartition`] timestamp. Leaderless partitions are omitted.
     pub fn offsets(
         &mut self,
         topics: &[MetadataTopic],
@@ -122,7 +122,7 @@ impl Client {
         Ok(found)
     }
 
-    /// Asks whoever answers.
+    /// Sends a request to the first broker that responds.
     pub fn ask_any<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         let mut addresses = self.seeds.clone();
         addresses.extend(self.brokers.values().cloned());
@@ -133,10 +133,10 @@ impl Client {
                 Err(error) => last = Some(error),
             }
         }
-        Err(last.context("there is no address")?)
+        Err(last.context("no broker address is known")?)
     }
 
-    /// Asks one.
+    /// Sends a request to one broker.
     pub fn ask<R: Request>(
         &mut self,
         broker: i32,
@@ -144,7 +144,7 @@ impl Client {
         request: &R,
     ) -> Result<R::Response> {
         let address = self.brokers.get(&broker).cloned();
-        let address = address.with_context(|| format!("broker {broker} is away"))?;
+        let address = address.with_context(|| format!("broker {broker} is unavailable"))?;
         self.ask_at(&address, version, request)
     }
 
@@ -160,7 +160,7 @@ impl Client {
         };
         let asked = asked.and_then(|mut line| Ok((line.ask(version, request)?, line)));
         let (answer, line) = asked.with_context(|| format!("the broker at {address}"))?;
-        // One that failed is of no use any more.
+        // A connection is reused only after a successful request.
         self.lines.insert(address.to_owned(), line);
         Ok(answer)
     }
@@ -169,7 +169,7 @@ impl Client {
 impl Line {
     fn open(address: &str, trust: Option<&Trust>, patience: Duration) -> Result<Self> {
         let found = address.to_socket_addrs()?.next();
-        let found = found.context("no address has this name")?;
+        let found = found.context("the host name does not resolve")?;
         let stream = TcpStream::connect_timeout(&found, patience)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(patience))?;
@@ -190,13 +190,13 @@ impl Line {
         let length = u32::from_be_bytes(length);
         ensure!(
             length <= MOST_BYTES,
-            "it answers something else than Kafka's protocol"
+            "the response is not in the Kafka protocol"
         );
         let mut frame = vec![0; length as usize];
         self.stream.read_exact(&mut frame)?;
         let mut reader = Reader::new(frame.into(), MOST_ELEMENTS);
         let (number, answer) = read_response::<R>(&mut reader, version)?;
-        ensure!(number == self.asked, "it answers what was not asked");
+        ensure!(number == self.asked, "the response has an unexpected correlation ID");
         Ok(answer)
     }
 }

@@ -1,4 +1,4 @@
-//! `quorate kafka groups` and `lag`: who reads what, and how far.
+//! `quorate kafka groups` and `lag`: consumer groups, their assignments and their lag.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use quorate_kafka::{ErrorCode, assigned_partitions};
 use super::client::{Client, Partition};
 use super::show::row;
 
-/// A line per group.
+/// One row per group.
 pub fn groups(client: &mut Client) -> Result<Vec<Vec<String>>> {
     client.topics(None, false)?;
     let mut rows = vec![row(["GROUP", "STATE", "MEMBERS", "LAG"])];
@@ -36,7 +36,7 @@ pub fn groups(client: &mut Client) -> Result<Vec<Vec<String>>> {
     Ok(rows)
 }
 
-/// A line per partition that a group has read, or is to read.
+/// One row per partition that the group has committed or is assigned.
 pub fn lag(client: &mut Client, group: &str) -> Result<Vec<Vec<String>>> {
     client.topics(None, false)?;
     let request = FindCoordinatorRequest {
@@ -63,7 +63,7 @@ pub fn lag(client: &mut Client, group: &str) -> Result<Vec<Vec<String>>> {
         rows.insert(place.partition, cells);
     }
     for partition in owners.keys() {
-        // It has not said yet how far it is.
+        // No offset is committed yet.
         rows.entry(partition.clone()).or_default();
     }
     let heads = ["TOPIC", "PARTITION", "NEXT", "END", "LAG", "READ BY"];
@@ -78,12 +78,12 @@ pub fn lag(client: &mut Client, group: &str) -> Result<Vec<Vec<String>>> {
 struct Place {
     partition: Partition,
     next: i64,
-    /// None, if nobody leads the partition.
+    /// The log end offset. `None` if the partition has no leader.
     end: Option<i64>,
     lag: Option<i64>,
 }
 
-/// How far a group has come.
+/// The committed offsets of a group.
 fn places(client: &mut Client, coordinator: i32, group: &str) -> Result<Vec<Place>> {
     let request = OffsetFetchRequest {
         group: group.to_owned(),
@@ -95,7 +95,7 @@ fn places(client: &mut Client, coordinator: i32, group: &str) -> Result<Vec<Plac
         "group {group}: {}",
         found.error
     );
-    // Some may be gone.
+    // Some topics may have been deleted.
     let mut topics = client.topics(None, false)?;
     topics.retain(|topic| found.topics.iter().any(|known| known.name == topic.name));
     let ends = client.offsets(&topics, ListOffsetsPartition::LATEST)?;
@@ -127,7 +127,7 @@ fn describe(client: &mut Client, coordinator: i32, group: &str) -> Result<Descri
     Ok(described)
 }
 
-/// Who reads each partition.
+/// The consumer assigned to each partition.
 fn owners(group: &DescribedGroup) -> BTreeMap<Partition, String> {
     let owned = group.members.iter().flat_map(|member| {
         let owner = format!("{} at {}", member.client, member.host);

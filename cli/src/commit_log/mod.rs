@@ -1,4 +1,4 @@
-//! `quorate kafka`: topics from a terminal. It speaks Kafka's protocol as any client does, and so also with Kafka itself.
+//! `quorate kafka`: topics and consumer groups from a terminal. It uses only the Kafka protocol, so it also works with Kafka.
 
 mod args;
 pub(crate) mod client;
@@ -24,7 +24,7 @@ pub(crate) use args::{TopicsArgs, TopicsCommand};
 
 const KIND: &str = "commitlogs";
 
-/// Does what a person asks; `control` is the way to the running `up`, which is needed unless brokers are named.
+/// Runs a subcommand. `control` connects to the running `up`, and is needed only without `--at`.
 pub(crate) async fn log(control: Result<Control>, args: TopicsArgs) -> Result<()> {
     let (addresses, trust) = match args.at.is_empty() {
         true => place(&control?, &args.namespace, args.of.as_deref()).await?,
@@ -37,7 +37,7 @@ pub(crate) async fn log(control: Result<Control>, args: TopicsArgs) -> Result<()
             (args.at, args.ca.map(read).transpose()?)
         }
     };
-    // It waits for brokers, and nothing else goes on here.
+    // The client is blocking.
     tokio::task::spawn_blocking(move || run(Client::new(addresses, trust), args.command)).await?
 }
 
@@ -50,7 +50,7 @@ fn run(mut client: Client, command: TopicsCommand) -> Result<()> {
         TopicsCommand::Lag { group } => groups::lag(client, &group)?,
         TopicsCommand::Produce { topic, keys } => {
             let written = write::produce(client, &topic, keys.as_deref())?;
-            eprintln!("{written} records are written.");
+            eprintln!("{written} records written.");
             return Ok(());
         }
         TopicsCommand::Tail {
@@ -67,7 +67,7 @@ fn run(mut client: Client, command: TopicsCommand) -> Result<()> {
             };
             let shown = show::tail(client, &topic, shown, &mut BufWriter::new(stdout().lock()));
             return shown.or_else(|error| match error.downcast_ref::<io::Error>() {
-                // Whoever read it has seen enough.
+                // The reader closed the pipe, as `head` does.
                 Some(gone) if gone.kind() == ErrorKind::BrokenPipe => Ok(()),
                 _ => Err(error),
             });
@@ -75,14 +75,14 @@ fn run(mut client: Client, command: TopicsCommand) -> Result<()> {
         TopicsCommand::Verify { topics } => {
             let (rows, is_whole) = show::verify(client, &topics)?;
             print(&lines(&rows))?;
-            ensure!(is_whole, "not all is there that should be");
+            ensure!(is_whole, "verification failed: records are missing or corrupt");
             return Ok(());
         }
     };
     print(&lines(&rows))
 }
 
-/// Where clients find the brokers of the one that is meant, and whom they trust there.
+/// The broker addresses and TLS configuration of the selected CommitLog.
 async fn place(
     control: &Control,
     namespace: &str,
@@ -94,7 +94,7 @@ async fn place(
         (Some(_), _) => &answer,
         (None, Some([only])) => only,
         (None, Some([])) => bail!("no CommitLog runs in namespace {namespace}"),
-        (None, _) => bail!("there are several: name one with --of"),
+        (None, _) => bail!("there are several CommitLogs: select one with --of"),
     };
     let authority = control.authority(sort, resource).await?;
     let trust = authority.map(|one| Trust::new(&one.pem, Some(one.name)));
@@ -108,7 +108,7 @@ pub(crate) fn endpoints(resource: &Value) -> Result<Vec<String>> {
     let addresses = endpoints.iter().map(|endpoint| {
         let address = endpoint.as_str().and_then(|one| one.split_once("://"));
         let address = address.map(|(_, address)| address.to_owned());
-        address.with_context(|| format!("{endpoint} is no address"))
+        address.with_context(|| format!("{endpoint} is not a valid address"))
     });
     addresses.collect()
 }

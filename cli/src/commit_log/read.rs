@@ -1,4 +1,4 @@
-//! Reading partitions batch by batch.
+//! Fetches record batches from partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,26 +8,26 @@ use quorate_kafka::{Batch, BatchError, ErrorCode};
 
 use super::client::Client;
 
-/// So much comes at a time.
+/// The size limit of one fetch.
 const PIECE: i32 = 8 << 20;
-/// A batch holds no more than that when it is unpacked.
+/// The size limit of a decompressed batch.
 pub const MOST_UNPACKED: usize = 1 << 30;
 
-/// How far a partition was read.
+/// The read position in a partition.
 #[derive(Clone, Debug)]
 pub struct Place {
     pub topic: String,
     pub index: i32,
     leader: i32,
-    /// The oldest record that there was.
+    /// The log start offset.
     pub start: i64,
-    /// What comes next.
+    /// The next offset to fetch.
     pub next: i64,
-    /// Where the partition ended when it was looked at last.
+    /// The last known high watermark.
     pub end: i64,
 }
 
-/// The partitions of topics, from their beginning.
+/// A cursor at the start of each partition of these topics.
 pub fn places(client: &mut Client, topics: &[MetadataTopic]) -> Result<Vec<Place>> {
     let starts = client.offsets(topics, ListOffsetsPartition::EARLIEST)?;
     let ends = client.offsets(topics, ListOffsetsPartition::LATEST)?;
@@ -40,7 +40,7 @@ pub fn places(client: &mut Client, topics: &[MetadataTopic]) -> Result<Vec<Place
         let id = (topic, index);
         let (start, end) = (starts.get(&id), ends.get(&id));
         let (Some(start), Some(end)) = (start.copied(), end.copied()) else {
-            bail!("nobody leads partition {index} of {}", id.0);
+            bail!("partition {index} of {} has no leader", id.0);
         };
         Ok(Place {
             topic: id.0,
@@ -54,7 +54,7 @@ pub fn places(client: &mut Client, topics: &[MetadataTopic]) -> Result<Vec<Place
     places.collect()
 }
 
-/// Shows what follows in each partition; waits so long where there is nothing.
+/// Fetches once from each leader and visits the batches. A leader without new records waits up to `wait_ms`.
 pub fn read(
     client: &mut Client,
     places: &mut [Place],
@@ -92,7 +92,7 @@ pub fn read(
                 let mut places = places.iter_mut();
                 let place = places
                     .find(|one| one.topic == topic.name && one.index == partition.index)
-                    .context("a partition came that was not asked for")?;
+                    .context("the response contains a partition that was not requested")?;
                 take(place, &partition, &mut visit)
                     .with_context(|| format!("partition {} of {}", partition.index, topic.name))?;
             }
@@ -114,7 +114,7 @@ fn take(
     loop {
         let batch = match Batch::parse(rest) {
             Ok(batch) => batch,
-            // The last one may be there in part.
+            // The last batch may be truncated.
             Err(BatchError::Truncated { .. }) => return Ok(()),
             Err(bad) => return Err(bad).with_context(|| format!("after offset {}", place.next)),
         };

@@ -1,4 +1,4 @@
-//! `quorate kafka topics`, `tail` and `verify`: what is in topics.
+//! `quorate kafka topics`, `tail` and `verify`: topic metadata and contents.
 
 use std::io::Write;
 
@@ -9,10 +9,10 @@ use quorate_kafka::{Batch, ErrorCode, Record};
 use super::client::Client;
 use super::read::{MOST_UNPACKED, Place, places, read};
 
-/// The brokers answer as soon as there is something, or after that.
+/// `max_wait_ms` of a fetch.
 const WAIT_MS: i32 = 500;
 
-/// A line per topic.
+/// One row per topic.
 pub fn topics(client: &mut Client) -> Result<Vec<Vec<String>>> {
     let topics = client.topics(None, false)?;
     let starts = client.offsets(&topics, ListOffsetsPartition::EARLIEST)?;
@@ -38,7 +38,7 @@ pub fn topics(client: &mut Client) -> Result<Vec<Vec<String>>> {
         );
         let problem = match (lost, behind) {
             (0, 0) => String::new(),
-            (0, behind) => format!("{behind} partitions have replicas that are behind"),
+            (0, behind) => format!("{behind} partitions are under-replicated"),
             (lost, _) => format!("{lost} partitions have no leader"),
         };
         let replicas = partitions.iter().map(|one| one.replicas.len()).max();
@@ -53,7 +53,7 @@ pub fn topics(client: &mut Client) -> Result<Vec<Vec<String>>> {
     Ok(rows)
 }
 
-/// A line per partition of a topic.
+/// One row per partition of a topic.
 pub fn partitions(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> {
     let topics = client.topics(Some(&[topic.to_owned()]), false)?;
     let starts = client.offsets(&topics, ListOffsetsPartition::EARLIEST)?;
@@ -83,10 +83,10 @@ pub fn partitions(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> 
     Ok(rows)
 }
 
-/// What `tail` shows.
+/// The options of `tail`.
 #[derive(Clone, Copy, Debug)]
 pub struct Shown {
-    /// So many of the last records of each partition; none: all.
+    /// The number of records per partition. `None` prints all.
     pub last: Option<u64>,
     pub follows: bool,
     pub with_keys: bool,
@@ -106,7 +106,7 @@ pub fn tail(client: &mut Client, topic: &str, shown: Shown, out: &mut impl Write
     while shown.follows || are_left(&places) {
         read(client, &mut places, WAIT_MS, |place, batch| {
             each(batch, |record| {
-                // A batch comes whole, and may begin earlier.
+                // Batches arrive whole, so one may start before the requested offset.
                 if record.offset < place.next {
                     return Ok(());
                 }
@@ -124,7 +124,7 @@ pub fn tail(client: &mut Client, topic: &str, shown: Shown, out: &mut impl Write
     Ok(())
 }
 
-/// A line per partition, and whether all is whole.
+/// One row per partition, and whether all are intact.
 pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>, bool)> {
     let names = Some(names).filter(|names| !names.is_empty());
     let topics = client.topics(names, false)?;
@@ -146,7 +146,7 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
                     })
                 });
                 if found.is_ok() && place.next == before {
-                    found = Err(anyhow::anyhow!("nothing comes after offset {before}"));
+                    found = Err(anyhow::anyhow!("no records after offset {before}"));
                 }
             }
             let is_good = found.is_ok() && (missing == 0 || compacts);
@@ -159,7 +159,7 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
                 records.to_string(),
                 match found {
                     Err(error) => format!("{error:#}"),
-                    Ok(()) if is_good => "whole".into(),
+                    Ok(()) if is_good => "intact".into(),
                     Ok(()) => format!("{missing} offsets are missing"),
                 },
             ]);
@@ -168,7 +168,7 @@ pub fn verify(client: &mut Client, names: &[String]) -> Result<(Vec<Vec<String>>
     Ok((rows, is_whole))
 }
 
-/// Whether offsets may be missing because other records have taken their place.
+/// Whether the topic is compacted, so that offsets may be missing.
 fn compacts(client: &mut Client, topic: &str) -> Result<bool> {
     let resource = DescribeConfigsResource {
         kind: ResourceKind::TOPIC,
@@ -204,7 +204,7 @@ fn each(batch: &Batch<'_>, mut visit: impl FnMut(&Record<'_>) -> Result<()>) -> 
     });
     ensure!(
         is_readable,
-        "the records from offset {} on cannot be unpacked",
+        "cannot decompress the batch at offset {}",
         batch.header.base_offset
     );
     visited
@@ -215,7 +215,7 @@ fn listed(brokers: &[i32]) -> String {
     brokers.join(",")
 }
 
-/// The first row of a table.
+/// A header row.
 pub fn row<const N: usize>(heads: [&str; N]) -> Vec<String> {
     heads.map(str::to_owned).into()
 }

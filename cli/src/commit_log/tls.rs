@@ -1,4 +1,4 @@
-//! Brokers that speak TLS.
+//! TLS for connections to brokers.
 
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-/// Who is taken for a broker.
+/// The trusted CA and the expected server name.
 #[derive(Clone, Debug)]
 pub struct Trust {
     config: Arc<ClientConfig>,
@@ -17,16 +17,16 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Whoever shows a certificate of this authority for this name, or else for the host that is called.
+    /// Trusts certificates that this CA issued for `name`, or for the dialed host if `name` is `None`.
     pub fn new(authority: &[u8], name: Option<String>) -> Result<Self> {
         let mut trusted = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(authority) {
-            let certificate = certificate.context("the authority is to be in PEM form")?;
+            let certificate = certificate.context("the CA certificate must be in PEM format")?;
             trusted.add(certificate)?;
         }
         ensure!(
             !trusted.is_empty(),
-            "there is no certificate of an authority in PEM form"
+            "no CA certificate in PEM format was found"
         );
         let config = ClientConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()?
@@ -36,7 +36,7 @@ impl Trust {
         Ok(Self { config, name })
     }
 
-    /// Speaks TLS with the broker at an address.
+    /// Wraps a connection to the broker at `address` in TLS.
     pub fn speak(
         &self,
         stream: TcpStream,
@@ -62,7 +62,7 @@ mod tests {
 
     use super::*;
 
-    /// What a server of this certificate says, to who trusts an authority and calls it so.
+    /// Reads a greeting from a server with this certificate, as a client that trusts `authority` and expects `name`.
     fn said(server: &serde_json::Value, authority: &str, name: &str) -> Result<String> {
         let part = |name: &str| server["stringData"][name].as_str().unwrap().as_bytes();
         let chain = CertificateDer::pem_slice_iter(part("tls.crt"));
@@ -78,7 +78,7 @@ mod tests {
             let (stream, _) = listener.accept().unwrap();
             let connection = ServerConnection::new(config.into()).unwrap();
             let mut stream = StreamOwned::new(connection, stream);
-            // A client that does not believe it goes.
+            // A client that rejects the certificate disconnects.
             let _ = stream.write_all(b"hello").and_then(|()| stream.flush());
         });
         let trust = Trust::new(authority.as_bytes(), Some(name.to_owned()))?;
@@ -99,7 +99,7 @@ mod tests {
         assert_eq!(said(&ours, authority, name).unwrap(), "hello");
         assert!(said(&ours, authority, "a-clg-0.other").is_err());
         let itself = ours["stringData"]["tls.crt"].as_str().unwrap();
-        assert!(said(&ours, itself, name).is_err(), "it signed nothing");
+        assert!(said(&ours, itself, name).is_err(), "a leaf certificate is not a CA");
         assert!(Trust::new(b"nothing", None).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! `quorate kafka produce`: each line is there once, whatever becomes of brokers meanwhile.
+//! `quorate kafka produce`: an idempotent producer, which writes each line once even if brokers fail.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, stdin};
@@ -11,14 +11,14 @@ use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
 
 use super::client::Client;
 
-/// What came meanwhile goes together, but no more than that.
+/// The input buffer size, which bounds how many lines are sent together.
 const TOGETHER: usize = 256 << 10;
-/// Nobody takes a batch for so long: then people should hear of it.
+/// How long a request is retried before it fails.
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 const TIMEOUT_MS: i32 = 10_000;
 
-/// After these it is tried again: the partition is led elsewhere by now, or will be.
+/// Retriable errors: the partition has a new leader, or soon will.
 const PASSING: [ErrorCode; 7] = [
     ErrorCode::LEADER_NOT_AVAILABLE,
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -29,22 +29,22 @@ const PASSING: [ErrorCode; 7] = [
     ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
 ];
 
-/// Key and value; without a value the key is deleted.
+/// Key and value. A record without a value is a tombstone.
 pub type Entry<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
 
 /// A producer of one topic.
 pub struct Writer<'a> {
     client: &'a mut Client,
     topic: String,
-    /// Who leads each partition.
+    /// The leader of each partition.
     leaders: Vec<i32>,
     producer: i64,
     epoch: i16,
-    /// The number of the next record for each partition.
+    /// The next sequence number of each partition.
     sequences: BTreeMap<usize, i32>,
 }
 
-/// Writes all lines; answers how many.
+/// Produces all lines of standard input, and returns their number.
 pub fn produce(client: &mut Client, topic: &str, separator: Option<&str>) -> Result<u64> {
     let mut writer = Writer::open(client, topic)?;
     let mut input = BufReader::with_capacity(TOGETHER, stdin().lock());
@@ -58,7 +58,7 @@ pub fn produce(client: &mut Client, topic: &str, separator: Option<&str>) -> Res
         let mut parts = BTreeMap::<usize, Vec<Entry<'_>>>::new();
         for line in &lines {
             let (key, value) = split(line, separator)?;
-            // Those without a key stay together: fewer and larger batches.
+            // Keyless records stick to one partition, for fewer and larger batches.
             let partition = key.map_or(turn % partitions, |key| home(key, partitions));
             parts.entry(partition).or_default().push((key, Some(value)));
         }
@@ -93,7 +93,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Learns who leads.
+    /// Refreshes the partition leaders.
     fn look(&mut self) -> Result<()> {
         let topics = self
             .client
@@ -110,7 +110,7 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Answers the offset of the first one.
+    /// Produces one batch, and returns its base offset.
     pub fn write(&mut self, partition: usize, records: &[Entry<'_>]) -> Result<i64> {
         let timestamp = Timestamp::now().as_millisecond();
         let records = records.iter().map(|(key, value)| NewRecord {
@@ -139,7 +139,7 @@ impl<'a> Writer<'a> {
             ..ProduceRequest::default()
         };
         let first = self.patiently(|writer| writer.send(partition, &request))?;
-        // After the highest number comes 0.
+        // Sequence numbers wrap to 0.
         let next = (i64::from(sequence) + records.len() as i64) & i64::from(i32::MAX);
         self.sequences.insert(partition, next as i32);
         Ok(first)
@@ -150,7 +150,7 @@ impl<'a> Writer<'a> {
         let answer = self.client.ask(leader, 9, request)?;
         let topic = answer.topics.first();
         let became = topic.and_then(|topic| topic.partitions.first());
-        let became = became.context("the answer tells nothing")?;
+        let became = became.context("the response contains no partition")?;
         match became.error {
             ErrorCode::NONE => Ok(became.base_offset),
             error if PASSING.contains(&error) => bail!("{error}"),
@@ -158,7 +158,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Tries something again as long as it may pass.
+    /// Retries `step` until it succeeds, fails permanently or times out.
     fn patiently<T>(&mut self, mut step: impl FnMut(&mut Self) -> Result<T>) -> Result<T> {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -167,16 +167,16 @@ impl<'a> Writer<'a> {
                 Err(error) => error,
             };
             if Instant::now() > until || error.is::<Refused>() {
-                return Err(error.context(format!("topic {} takes nothing", self.topic)));
+                return Err(error.context(format!("cannot produce to topic {}", self.topic)));
             }
             std::thread::sleep(PAUSE);
-            // Who leads by now is told, or the next try says why not.
+            // If this fails, the next attempt reports why.
             let _ = self.look();
         }
     }
 }
 
-/// It will be refused always.
+/// A non-retriable error.
 #[derive(Debug)]
 struct Refused(ErrorCode);
 
@@ -188,7 +188,7 @@ impl std::fmt::Display for Refused {
 
 impl std::error::Error for Refused {}
 
-/// The lines that are there, one at least; none at the end.
+/// Reads one line, and any further complete lines that are buffered. Empty at the end of input.
 fn lines(input: &mut BufReader<impl Read>) -> Result<Vec<Vec<u8>>> {
     let mut lines = Vec::new();
     loop {
@@ -200,7 +200,7 @@ fn lines(input: &mut BufReader<impl Read>) -> Result<Vec<Vec<u8>>> {
             line.pop();
         }
         lines.push(line);
-        // Nobody waits for what comes later.
+        // Do not block for more input.
         if !input.buffer().contains(&b'\n') {
             return Ok(lines);
         }
@@ -215,12 +215,12 @@ fn split<'l>(line: &'l [u8], separator: Option<&str>) -> Result<(Option<&'l [u8]
     let place = places.position(|place| place == separator);
     let place = place.with_context(|| {
         let line = String::from_utf8_lossy(line);
-        format!("a line has no key, as no separator is in it: {line}")
+        format!("a line has no key separator: {line}")
     })?;
     Ok((Some(&line[..place]), &line[place + separator.len()..]))
 }
 
-/// The partition of a key, as Kafka's own clients choose it.
+/// The partition of a key, as the Java client's default partitioner computes it.
 fn home(key: &[u8], partitions: usize) -> usize {
     (murmur2(key) & i32::MAX as u32) as usize % partitions
 }

@@ -1,4 +1,4 @@
-//! What a Cache does.
+//! The Cache demos.
 
 mod client;
 mod failover;
@@ -16,32 +16,32 @@ pub(super) const KIND: Kind = Kind {
     demonstrations: &[
         Demonstration {
             name: "failover",
-            about: "primaries are killed, stopped and asked to end: others take over, and nothing acknowledged is lost",
+            about: "primaries are killed, paused and terminated: replicas take over, and no acknowledged write is lost",
             resource: cluster,
             show: |scene| Box::pin(failover::show(scene)),
         },
         Demonstration {
             name: "ring",
-            about: "shards come and go under load: no more keys move than must, and evenly",
+            about: "shards are added and removed under load: slots stay balanced, and few of them move",
             resource: cluster,
             show: |scene| Box::pin(ring::show(scene)),
         },
         Demonstration {
             name: "stampede",
-            about: "a hundred clients miss a value: without a lease all make it anew, with one a single client does",
+            about: "100 clients miss the same key: without a lease all recompute it, with a lease only one does",
             resource: alone,
             show: |scene| Box::pin(stampede::show(scene)),
         },
         Demonstration {
             name: "hot-key",
-            about: "one key of ten thousand is suddenly wanted by everybody: the cache says which",
+            about: "one of 10,000 keys suddenly gets hot, and HOTKEYS finds it",
             resource: alone,
             show: |scene| Box::pin(hot_key::show(scene)),
         },
     ],
 };
 
-/// Three shards, each with a replica that acknowledges.
+/// Three shards, each with a synchronous replica.
 fn cluster() -> Value {
     resource(json!({
         "mode": "Cluster", "shards": 3, "replicas": 1, "memory": "64Mi",

@@ -1,4 +1,4 @@
-//! What a CommitLog does.
+//! The CommitLog demos.
 
 mod compaction;
 mod failover;
@@ -16,19 +16,19 @@ pub(super) const KIND: Kind = Kind {
     demonstrations: &[
         Demonstration {
             name: "failover",
-            about: "leaders are killed, stopped and asked to end: others take over, and each record is there once",
+            about: "leaders are killed, paused and terminated: followers take over, and no record is lost or duplicated",
             resource,
             show: |scene| Box::pin(failover::show(scene)),
         },
         Demonstration {
             name: "groups",
-            about: "consumers come, go and die under load: they share the partitions anew, and no record is left out",
+            about: "consumers join, leave and crash under load: the group rebalances, and no record is skipped",
             resource,
             show: |scene| Box::pin(groups::show(scene)),
         },
         Demonstration {
             name: "compaction",
-            about: "a table is changed again and again: its log shrinks, and gives the same table on any broker",
+            about: "keys are updated repeatedly: compaction shrinks the log, and each broker still yields the same table",
             resource,
             show: |scene| Box::pin(compaction::show(scene)),
         },

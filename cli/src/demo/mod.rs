@@ -1,4 +1,4 @@
-//! `quorate demo`: what a kind does, shown on processes of this machine and judged. Each kind has a file of its name here.
+//! `quorate demo`: runs a scenario on local processes and checks its claims. Each kind has its own module.
 
 mod cache;
 mod commit_log;
@@ -33,7 +33,7 @@ pub(crate) async fn demo(args: DemoArgs) -> anyhow::Result<()> {
     let demonstration = all.find(|one| one.name == name).with_context(|| {
         let names: Vec<_> = kind.demonstrations.iter().map(|one| one.name).collect();
         format!(
-            "{} has no demonstration {name}: it has {}",
+            "{} has no demo {name}; choose one of {}",
             kind.name,
             names.join(", ")
         )
@@ -47,7 +47,7 @@ fn kind(name: &str) -> anyhow::Result<&'static Kind> {
     let found = kinds.find(|kind| sort.is_some_and(|sort| sort.singular == kind.name));
     found.with_context(|| {
         let names = KINDS.map(|kind| kind.name).join(", ");
-        format!("there are no demonstrations of {name}, but of {names}")
+        format!("there are no demos of {name}; choose one of {names}")
     })
 }
 
@@ -56,14 +56,14 @@ fn table(kinds: &[&Kind]) -> Vec<Vec<String>> {
         let of_kind = kind.demonstrations.iter();
         of_kind.map(|one| [kind.name, one.name, one.about].map(str::to_owned).to_vec())
     });
-    let head = ["KIND", "NAME", "WHAT ONE SEES"]
+    let head = ["KIND", "NAME", "DESCRIPTION"]
         .map(str::to_owned)
         .to_vec();
     std::iter::once(head).chain(rows).collect()
 }
 
 async fn run(kind: &Kind, demonstration: &Demonstration, brief: bool) -> anyhow::Result<()> {
-    // Before anything is started: what a signal ends would leave the members behind.
+    // Install the handlers first: the default action of a signal would leave the members running.
     let mut hangup = signal(SignalKind::hangup())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -88,7 +88,7 @@ async fn run(kind: &Kind, demonstration: &Demonstration, brief: bool) -> anyhow:
         scene.say(claim.to_string());
     }
     scene.end(!claims.as_ref().is_ok_and(holds)).await?;
-    ensure!(holds(&claims?), "it is not as it was to be shown");
+    ensure!(holds(&claims?), "the demo failed: a claim does not hold");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! What a RateLimiter does.
+//! The RateLimiter demos.
 
 mod client;
 mod global;
@@ -15,31 +15,31 @@ pub(super) const KIND: Kind = Kind {
     demonstrations: &[
         Demonstration {
             name: "global",
-            about: "three members keep one limit, in each of the three ways to share it",
+            about: "three members enforce one limit, in each of the three sharing modes",
             resource: global::resource,
             show: |scene| Box::pin(global::show(scene)),
         },
         Demonstration {
             name: "tenants",
-            about: "one customer asks for everything, and the others do not notice",
+            about: "a noisy tenant exceeds its limit without affecting the others",
             resource: tenants::resource,
             show: |scene| Box::pin(tenants::show(scene)),
         },
         Demonstration {
             name: "partition",
-            about: "a member is cut off from the others (needs root), and answers as each rule says",
+            about: "a member is partitioned from the others (needs root), and follows each rule's onPartition policy",
             resource: partition::resource,
             show: |scene| Box::pin(partition::show(scene)),
         },
         Demonstration {
             name: "shaping",
-            about: "a burst of requests is told when to go on, so that they go on evenly",
+            about: "a leaky bucket delays a burst of requests, so that they proceed at an even rate",
             resource: shaping::resource,
             show: |scene| Box::pin(shaping::show(scene)),
         },
         Demonstration {
             name: "handover",
-            about: "members restart one after the other under load, and nobody gets a second budget",
+            about: "members restart one at a time under load, and no counter is reset",
             resource: handover::resource,
             show: |scene| Box::pin(handover::show(scene)),
         },

@@ -1,4 +1,4 @@
-//! What a demonstration is, and what it runs on: a resource as `quorate up` runs it, in a folder that goes with it.
+//! The demo harness: runs one resource as `quorate up` does, in a temporary state folder.
 
 use std::fmt;
 use std::pin::Pin;
@@ -19,18 +19,17 @@ use crate::chaos::process;
 use crate::live::timed;
 use crate::up::is_ready;
 
-/// How often is looked.
 const REFRESH: Duration = Duration::from_millis(50);
-/// Whatever is waited for comes within this time, or the demonstration has failed.
+/// A demo fails if a wait takes longer than this.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// After so long what does not come by itself is not waited for.
+/// How long a fatal start error must persist before the demo gives up.
 const HOPE: Duration = Duration::from_secs(5);
 
-/// The demonstrations of a kind.
+/// The demos of a kind.
 #[derive(Debug)]
 pub(crate) struct Kind {
-    /// Its name, as commands take it.
+    /// The kind's name on the command line.
     pub name: &'static str,
     pub demonstrations: &'static [Demonstration],
 }
@@ -39,18 +38,18 @@ pub(crate) struct Kind {
 pub(crate) struct Demonstration {
     /// A word or two, with hyphens.
     pub name: &'static str,
-    /// What one sees, in a line.
+    /// A one-line description.
     pub about: &'static str,
-    /// What it runs on.
+    /// Builds the resource to run.
     pub resource: fn() -> Value,
-    /// Does it, tells it as it goes, and answers what is to be judged. The resource is Ready.
+    /// Runs and narrates the scenario, and returns its claims. The resource is Ready when it is called.
     pub show: fn(&Scene) -> Showing<'_>,
 }
 
-/// `|scene| Box::pin(show(scene))` makes one of an `async fn`.
+/// The future of a demo. `|scene| Box::pin(show(scene))` adapts an `async fn`.
 pub(crate) type Showing<'s> = Pin<Box<dyn Future<Output = anyhow::Result<Vec<Claim>>> + 's>>;
 
-/// Something that a demonstration is to show, and whether it did: computed of what was seen, and never of how fast it was.
+/// A property that a demo checks, and whether it held. It depends on observed results, never on speed.
 #[derive(Debug)]
 pub(crate) struct Claim {
     pub holds: bool,
@@ -63,11 +62,11 @@ impl Claim {
         Self { holds, words }
     }
 
-    /// Holds but for these, which are told.
+    /// A claim that holds if there are no violations, and otherwise lists them.
     pub fn but(words: impl Into<String>, exceptions: &[String]) -> Self {
         let mut words = words.into();
         if !exceptions.is_empty() {
-            words = format!("{words}, but {}", exceptions.join(", "));
+            words = format!("{words}; violations: {}", exceptions.join(", "));
         }
         Self::new(exceptions.is_empty(), words)
     }
@@ -80,9 +79,9 @@ impl fmt::Display for Claim {
     }
 }
 
-/// A resource that runs for a demonstration.
+/// A running resource for a demo.
 pub(crate) struct Scene {
-    /// Whether all of it is to take seconds.
+    /// Whether to run the shortened demo.
     pub brief: bool,
     begun: Instant,
     sort: &'static ResourceType,
@@ -94,14 +93,14 @@ pub(crate) struct Scene {
 }
 
 impl Scene {
-    /// Begins to run this resource. Whatever comes then, [`Scene::end`] is to follow.
+    /// Starts the resource. The caller must always call [`Harness::shutdown`] afterwards.
     pub fn open(resource: Value, images: Images, brief: bool) -> anyhow::Result<Self> {
         let sort = sorts().of_object(&resource).context("a known resource")?;
         let name = resource["metadata"]["name"].as_str().context("its name")?;
         let name = name.to_owned();
         let folder = tempfile::Builder::new().prefix("quorate-demo-").tempdir()?;
         let dir = StateDir::create(folder.path())?;
-        let itself = std::env::current_exe().context("cannot find this program itself")?;
+        let itself = std::env::current_exe().context("cannot find the path of this executable")?;
         let (up, notices) = Up::start(Options {
             sorts: sorts(),
             dir: dir.clone(),
@@ -122,7 +121,7 @@ impl Scene {
         })
     }
 
-    /// Ends every process. The folder goes, unless something is to be found out from it.
+    /// Kills all processes, and deletes the state folder unless `is_kept`.
     pub async fn end(mut self, is_kept: bool) -> anyhow::Result<()> {
         self.up.order(Run::Kill);
         self.up.ended().await?;
@@ -134,24 +133,24 @@ impl Scene {
         Ok(())
     }
 
-    /// Tells what happens, and when.
+    /// Prints a line with the elapsed time.
     pub fn say(&self, words: impl AsRef<str>) {
         println!("{}", timed(self.begun.elapsed(), words.as_ref()));
     }
 
-    /// Lets it be for a while, so that one sees it at work: `seconds`, or a tenth of that in brief.
+    /// Pauses so that the viewer can follow: for `seconds`, or a tenth of that in a brief demo.
     pub async fn watch(&self, seconds: u64) {
         let time = Duration::from_secs(seconds);
         sleep(if self.brief { time / 10 } else { time }).await;
     }
 
-    /// The resource as it is.
+    /// The current state of the resource.
     pub async fn resource(&self) -> anyhow::Result<Value> {
         let resource = self.control.get(self.sort, None, Some(&self.name)).await;
         Ok(resource?)
     }
 
-    /// Waits for what is asked for again and again; errors of asking are taken as "not yet".
+    /// Polls until the closure returns a value. Errors count as "not yet".
     pub async fn wait<T>(
         &self,
         what: &str,
@@ -166,13 +165,13 @@ impl Scene {
             if begun.elapsed() > PATIENCE {
                 let why = found.err().map(|error| format!(": {error:#}"));
                 let why = why.unwrap_or_default();
-                bail!("not within {} s: {what}{why}", PATIENCE.as_secs());
+                bail!("timed out after {} s waiting until {what}{why}", PATIENCE.as_secs());
             }
             sleep(REFRESH).await;
         }
     }
 
-    /// Waits until the resource is as its spec says, unless nobody will ever serve.
+    /// Waits until the resource is Ready, or its start has failed permanently.
     pub async fn wait_ready(&self) -> anyhow::Result<Value> {
         let ready = self.wait("the resource is Ready", async || {
             let resource = self.resource().await?;
@@ -187,7 +186,7 @@ impl Scene {
         }
     }
 
-    /// Why nothing will serve, if that stays so: a port may yet become free.
+    /// Resolves when a fatal start error persists. A port may still become free at first.
     async fn hopeless(&self) -> String {
         let mut since = Instant::now();
         loop {
@@ -200,7 +199,7 @@ impl Scene {
         }
     }
 
-    /// Sets how many members there are to be, or whatever the kind scales.
+    /// Sets the size of the resource: members, or shards for a cache.
     pub async fn scale(&self, replicas: i64) -> anyhow::Result<()> {
         let scaled = self
             .control
@@ -209,7 +208,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Where clients go.
+    /// The client URLs.
     pub async fn endpoints(&self) -> anyhow::Result<Vec<String>> {
         let resource = self.resource().await?;
         let urls = resource["status"]["endpoints"]["client"].as_array();
@@ -217,7 +216,7 @@ impl Scene {
         Ok(urls.map(str::to_owned).collect())
     }
 
-    /// The pods as they are.
+    /// The current pods.
     pub fn pods(&self) -> Vec<Value> {
         self.up.node().store.list("pods", None)
     }

@@ -1,4 +1,4 @@
-//! A client of a cluster: it asks any member, and goes where that sends it.
+//! A minimal Redis Cluster client that follows `MOVED` redirects.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Longer than an answer takes of a member that lives.
+/// Longer than any reply from a healthy member takes.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What comes back. An error is an error.
+/// A RESP reply. Error replies become `Err`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     Nothing,
@@ -36,7 +36,7 @@ impl Answer {
         }
     }
 
-    /// What is in it; of what is no list, nothing.
+    /// The elements of an array, or an empty slice for other replies.
     pub fn list(&self) -> &[Answer] {
         match self {
             Self::List(list) => list,
@@ -45,7 +45,7 @@ impl Answer {
     }
 }
 
-/// With one member.
+/// A connection to one member.
 pub(super) struct Connection(BufReader<TcpStream>);
 
 impl Connection {
@@ -66,7 +66,7 @@ impl Connection {
 
     async fn answer(&mut self) -> anyhow::Result<Answer> {
         let mut line = String::new();
-        ensure!(self.0.read_line(&mut line).await? > 0, "it hung up");
+        ensure!(self.0.read_line(&mut line).await? > 0, "connection closed");
         let line = line.trim_end();
         let (kind, rest) = line.split_at_checked(1).context("an empty line")?;
         Ok(match (kind, rest) {
@@ -87,17 +87,17 @@ impl Connection {
                 }
                 Answer::List(list)
             }
-            _ => bail!("{line} is no answer"),
+            _ => bail!("invalid reply: {line}"),
         })
     }
 }
 
-/// With all of them.
+/// A cluster client with one connection per member.
 pub(super) struct Client {
-    /// Some of them, as `host:port`.
+    /// Seed addresses, as `host:port`.
     members: Vec<String>,
     connections: HashMap<String, Connection>,
-    /// Who answered last for a key.
+    /// The member that last served each key.
     known: HashMap<String, String>,
 }
 
@@ -110,7 +110,7 @@ impl Client {
         }
     }
 
-    /// Asks once whoever is known to have the key, which is the second word. After an error another may be.
+    /// Sends a command to the owner of its key (the second word), following redirects. An error clears the cached owner.
     pub async fn ask(&mut self, words: &[&str]) -> anyhow::Result<Answer> {
         let key = words.get(1).context("a key")?;
         for _ in 0..3 {
@@ -136,10 +136,10 @@ impl Client {
             }
             return answer;
         }
-        bail!("sent from one to the other")
+        bail!("too many redirects")
     }
 
-    /// Who answered last for a key.
+    /// The member that last served a key.
     pub fn holder(&self, key: &str) -> Option<&str> {
         self.known.get(key).map(String::as_str)
     }
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
     use tokio::net::TcpListener;
 
-    /// Answers each request with the next of these, on a connection each.
+    /// A fake member that accepts one connection and sends these replies in order.
     async fn member(answers: &'static [&'static str]) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,4 @@
-//! Primaries go in three ways under clients.
+//! Demo: primaries are killed, paused and terminated under load.
 
 use anyhow::Context;
 use rustix::process::Signal;
@@ -7,11 +7,11 @@ use serde_json::Value;
 use super::load::Load;
 use crate::demo::scene::{Claim, Scene};
 
-/// What is done to the primary of which shard, and how that is told.
+/// The shard, the signal sent to its primary, and the narration.
 const FAULTS: [(u32, Signal, &str); 3] = [
     (0, Signal::KILL, "killed"),
-    (1, Signal::STOP, "stopped: it is there, and answers nobody"),
-    (2, Signal::TERM, "asked to end: it hands over first"),
+    (1, Signal::STOP, "paused (SIGSTOP)"),
+    (2, Signal::TERM, "terminated (SIGTERM), and fails over first"),
 ];
 
 pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
@@ -19,7 +19,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         "three shards run, each a primary and a replica; a write is acknowledged when both have it",
     );
     let load = Load::start(scene).await?;
-    scene.say("eight clients write all the time, each to fifty keys of one shard");
+    scene.say("eight clients write continuously, each to 50 keys of one shard");
     for (shard, signal, words) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
         scene.watch(5).await;
         let (name, address) = primary(scene, *shard).await?;
@@ -27,7 +27,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         load.longest(&keys);
         scene.say(format!("{name}, the primary of shard {shard}, is {words}"));
         scene.signal(&name, *signal)?;
-        let successor = scene.wait("another is the primary", async || {
+        let successor = scene.wait("a replica is promoted", async || {
             let (now, _) = primary(scene, *shard).await?;
             Ok((now != name).then_some(now))
         });
@@ -35,16 +35,16 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         scene.say(format!("{successor} has taken over"));
         if *signal == Signal::STOP {
             scene.watch(5).await;
-            // The host may have taken it for dead, and started it anew.
+            // The host may have considered it dead and restarted it.
             let _ = scene.signal(&name, Signal::CONT);
             scene.say(format!(
-                "{name} goes on, and has to learn that it is no primary any more"
+                "{name} resumes, and must learn that it is no longer the primary"
             ));
         }
         load.wait_written(scene, &keys).await?;
         let (theirs, others) = load.longest(&keys);
         scene.say(format!(
-            "its {} keys were without writes for {:.1} s at most; the others for {:.1} s",
+            "its {} keys were unwritable for at most {:.1} s; the other keys for {:.1} s",
             keys.len(),
             theirs.as_secs_f64(),
             others.as_secs_f64()
@@ -57,13 +57,13 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
                 Ok((now == follows).then_some(()))
             })
             .await?;
-        scene.say(format!("{name} is back, and a replica"));
+        scene.say(format!("{name} is back as a replica"));
     }
     scene.watch(5).await;
     Ok(load.judge(scene).await?.into())
 }
 
-/// What a member says it is.
+/// The role that a member reports.
 fn role(resource: &Value, name: &str) -> String {
     let members = resource["status"]["members"].as_array();
     let mut members = members.into_iter().flatten();
@@ -72,7 +72,7 @@ fn role(resource: &Value, name: &str) -> String {
     role.unwrap_or_default().to_owned()
 }
 
-/// The pod that is a shard's primary, and where clients find it.
+/// The pod name and client address of a shard's primary.
 async fn primary(scene: &Scene, shard: u32) -> anyhow::Result<(String, String)> {
     let resource = scene.resource().await?;
     let role = format!("Primary of {shard}");

@@ -1,4 +1,4 @@
-//! One key of thousands is suddenly wanted by everybody: the cache says which.
+//! Demo: one key among thousands becomes hot, and `HOTKEYS` finds it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -13,7 +13,7 @@ use crate::demo::scene::{Claim, Scene};
 
 const CLIENTS: usize = 16;
 const KEYS: usize = 10_000;
-/// Of so many requests one is for the hot key.
+/// One in this many requests is for the hot key.
 const SHARE: usize = 5;
 
 pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
@@ -25,7 +25,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         clients.spawn(read(connection, Arc::clone(&hot)));
     }
     scene.say(format!(
-        "{CLIENTS} clients read {KEYS} keys, none more often than the others"
+        "{CLIENTS} clients read {KEYS} keys uniformly"
     ));
     let mut eyes = Connection::open(&address).await?;
     let (mut claims, mut before) = (Vec::new(), String::new());
@@ -34,10 +34,10 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         let key = fastrand::usize(..KEYS);
         hot.store(key, Relaxed);
         let name = name(key);
-        scene.say(format!("from now on each {SHARE}th request is for {name}"));
+        scene.say(format!("one request in {SHARE} now reads {name}"));
         let begun = Instant::now();
         let mut others = Vec::new();
-        let seen = scene.wait("the cache names it", async || {
+        let seen = scene.wait("HOTKEYS reports the key", async || {
             let hottest = eyes.ask(&["HOTKEYS", "1"]).await?;
             let first = hottest.list().first().map(Answer::list);
             let Some([found, reads, _]) = first else {
@@ -66,10 +66,10 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
                 ));
             }
         }
-        // Of keys that are all alike one is the first, too, with few reads.
+        // Under uniform load some key ranks first too, but with few reads.
         others.retain(|(_, theirs)| theirs * 2 > reads);
         let others: Vec<_> = others.into_iter().map(|(other, _)| other).collect();
-        let words = format!("{name} was found among {KEYS} keys, and no other taken for it");
+        let words = format!("{name} was found among {KEYS} keys, with no false positive");
         claims.push(Claim::but(words, &others));
         before = name;
     }

@@ -1,4 +1,4 @@
-//! Clients that write rising numbers to keys of their own, and remember what was acknowledged.
+//! Load generator: clients write increasing numbers to their own keys, and record what was acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,15 +11,15 @@ use super::client::Client;
 use crate::demo::scene::{Claim, Scene};
 
 const CLIENTS: usize = 8;
-/// Of each.
+/// Keys per client.
 const KEYS: usize = 50;
-/// After an error the next try waits.
+/// The backoff after an error.
 const PAUSE: Duration = Duration::from_millis(5);
 
 pub(super) struct Load {
     seen: Arc<Mutex<Seen>>,
     members: Vec<String>,
-    /// Ends them when it is dropped.
+    /// Dropping this aborts the clients.
     clients: JoinSet<()>,
 }
 
@@ -32,7 +32,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// Holds what a key was found to have against what was written to it.
+    /// Checks a value that was read against the key's write history.
     fn check(&mut self, name: &str, found: i64) {
         let Some(key) = self.keys.get(name) else {
             return;
@@ -51,14 +51,14 @@ impl Seen {
 struct Key {
     sent: i64,
     acknowledged: i64,
-    /// When that was, and the longest time without since it was last asked for.
+    /// The time of the last acknowledgement, and the longest gap between two since [`Load::take_longest_gaps`].
     at: Instant,
     longest: Duration,
     holder: String,
 }
 
 impl Load {
-    /// Lets them loose, and waits until every key was written.
+    /// Starts the clients, and waits until every key has been written.
     pub async fn start(scene: &Scene) -> anyhow::Result<Self> {
         let members = members(scene).await?;
         let seen = Arc::<Mutex<Seen>>::default();
@@ -92,7 +92,7 @@ impl Load {
         self.seen().writes
     }
 
-    /// The keys that this member answered for last.
+    /// The keys that this member served last.
     pub fn keys_at(&self, address: &str) -> BTreeSet<String> {
         let seen = self.seen();
         let held = seen.keys.iter().filter(|(_, key)| key.holder == address);
@@ -110,7 +110,7 @@ impl Load {
         scene.wait("its keys are written again", written).await
     }
 
-    /// How long at most one of these keys was without an acknowledged write, and one of the others, since the last call.
+    /// The longest gap between acknowledged writes since the last call: for these keys, and for all others.
     pub fn longest(&self, keys: &BTreeSet<String>) -> (Duration, Duration) {
         let (mut theirs, mut others) = (Duration::ZERO, Duration::ZERO);
         for (name, key) in &mut self.seen().keys {
@@ -124,7 +124,7 @@ impl Load {
         (theirs, others)
     }
 
-    /// Ends them, and reads every key.
+    /// Stops the clients, then reads and checks every key.
     pub async fn judge(mut self, scene: &Scene) -> anyhow::Result<[Claim; 2]> {
         self.clients.shutdown().await;
         let mut reader = Client::new(std::mem::take(&mut self.members));
@@ -142,12 +142,12 @@ impl Load {
         let none_lost = format!("none of {writes} acknowledged writes to {keys} keys is lost");
         Ok([
             Claim::but(none_lost, &seen.lost),
-            Claim::but("nothing is read that was never written", &seen.invented),
+            Claim::but("every value read was written", &seen.invented),
         ])
     }
 }
 
-/// Where clients go, as `host:port`.
+/// The client addresses, as `host:port`.
 pub(super) async fn members(scene: &Scene) -> anyhow::Result<Vec<String>> {
     let endpoints = scene.endpoints().await?.into_iter();
     let addresses =
@@ -161,14 +161,14 @@ fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
 
 async fn write(client_number: usize, mut client: Client, seen: Arc<Mutex<Seen>>) {
     for number in 1i64.. {
-        // What is in braces chooses the shard: who waits for one does not keep others waiting.
+        // The hash tag pins a client to one shard, so an unavailable shard does not block writes to the others.
         let key = format!("{{client-{client_number}}}-{}", number as usize % KEYS);
         lock(&seen)
             .keys
             .entry(key.clone())
             .or_insert_with(Key::new)
             .sent = number;
-        // It is told what it replaces: else it would hide that the write before was lost.
+        // `GET` returns the old value. Otherwise this write would hide the loss of the previous one.
         let Ok(replaced) = client.ask(&["SET", &key, &number.to_string(), "GET"]).await else {
             sleep(PAUSE).await;
             continue;

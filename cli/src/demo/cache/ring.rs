@@ -1,4 +1,4 @@
-//! Shards come and go under clients: what moves, and how even it is then.
+//! Demo: resharding under load. Checks how many slots move and how evenly they are spread.
 
 use std::collections::BTreeMap;
 
@@ -9,26 +9,26 @@ use super::load::{Load, members};
 use crate::demo::scene::{Claim, Scene};
 
 const SLOTS: usize = 16384;
-/// A sign of a bar is so many of them.
+/// Slots per character of a bar.
 const SIGN: usize = 256;
 
 pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     let load = Load::start(scene).await?;
-    scene.say("three shards share 16384 slots, into which keys fall by their checksum; eight clients write all the time");
+    scene.say("keys hash to 16384 slots on three shards; eight clients write continuously");
     let mut before = Ring::of(scene).await?;
     before.draw(scene);
     let mut claims = Vec::new();
-    // The brief one ends with a shard more.
+    // The brief demo only adds one shard.
     for shards in &[4, 5, 3][..if scene.brief { 1 } else { 3 }] {
         scene.watch(5).await;
         let writes = load.writes();
         load.longest(&Default::default());
-        scene.say(format!("there are to be {shards} shards"));
+        scene.say(format!("scaling to {shards} shards"));
         scene.scale(*shards).await?;
         scene.wait_ready().await?;
         let count = usize::try_from(*shards)?;
-        // Whoever is asked may hear of it a moment later.
-        let shared = scene.wait("the slots are shared out anew", async || {
+        // The queried member may learn the new slot map slightly later.
+        let shared = scene.wait("the slots are rebalanced", async || {
             let now = Ring::of(scene).await?;
             let [is_even, _] = now.judge(&before, count);
             Ok(is_even.holds.then_some(now))
@@ -36,7 +36,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         let now = shared.await?;
         let (_, longest) = load.longest(&Default::default());
         scene.say(format!(
-            "{} writes meanwhile; no key was without one for more than {:.2} s",
+            "{} writes during resharding; no key went more than {:.2} s without one",
             load.writes() - writes,
             longest.as_secs_f64()
         ));
@@ -48,14 +48,14 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     Ok(claims)
 }
 
-/// Whose each slot is.
+/// The owner of each slot.
 struct Ring(Vec<String>);
 
 impl Ring {
     async fn of(scene: &Scene) -> anyhow::Result<Self> {
         let members = members(scene).await?;
         let mut connection = Connection::open(members.first().context("a member")?).await?;
-        // The first and the last slot, and whose they are: the primary first, by its address.
+        // Each entry is the first slot, the last slot, and the nodes with the primary first.
         let answer = connection.ask(&["CLUSTER", "SLOTS"]).await?;
         let pods = scene.pods();
         let mut slots = vec![String::new(); SLOTS];
@@ -73,10 +73,10 @@ impl Ring {
                 .iter()
                 .find(|pod| pod["status"]["podIP"].as_str() == address);
             let name = pod.and_then(|pod| pod["metadata"]["name"].as_str());
-            let owner = name.or(address).context("whose they are")?;
+            let owner = name.or(address).context("a slot range has no owner")?;
             let range = slots
                 .get_mut(first..=last)
-                .context("slots that there are")?;
+                .context("a slot range is out of bounds")?;
             range.fill(owner.to_owned());
         }
         Ok(Self(slots))
@@ -99,7 +99,7 @@ impl Ring {
         }
     }
 
-    /// After so many shards are there, of what was before.
+    /// Checks balance and movement after scaling from `before` to `shards` shards.
     fn judge(&self, before: &Self, shards: usize) -> [Claim; 2] {
         let sizes = self.sizes();
         let (least, most) = (sizes.values().min(), sizes.values().max());
@@ -107,7 +107,7 @@ impl Ring {
         let is_whole = sizes.len() == shards && !sizes.contains_key("");
         let moved = self.0.iter().zip(&before.0);
         let moved = moved.filter(|(now, before)| now != before).count();
-        // What the larger number of shards has more, or fewer, than the other.
+        // The minimum is the share of the added or removed shards.
         let more = shards.max(before.sizes().len());
         let must = SLOTS * shards.abs_diff(before.sizes().len()) / more;
         let percent = |slots: usize| 100.0 * slots as f64 / SLOTS as f64;
@@ -119,7 +119,7 @@ impl Ring {
             Claim::new(
                 moved <= must + SLOTS / 50,
                 format!(
-                    "{:.1} % of the slots moved; {:.1} % had to",
+                    "{:.1} % of the slots moved; the minimum is {:.1} %",
                     percent(moved),
                     percent(must)
                 ),

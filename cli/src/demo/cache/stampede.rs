@@ -1,4 +1,4 @@
-//! A hundred clients want one value that expires, and that takes its time to be made anew.
+//! Demo: a cache stampede. 100 clients read one expiring value that is slow to recompute.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -13,38 +13,38 @@ use super::load::members;
 use crate::demo::scene::{Claim, Scene};
 
 const CLIENTS: usize = 100;
-/// How long a value takes to be made, and how long it lives, in milliseconds.
+/// The time to recompute the value, and its TTL, in milliseconds.
 const MAKING: u64 = 300;
 const LIFE: &str = "2000";
-/// Longer than it takes to make one, whatever else runs here.
+/// Longer than a recomputation takes, even on a busy machine.
 const LEASE: &str = "20000";
 /// Between two requests of a client.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// How clients come by the value.
+/// How clients handle a miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Way {
-    /// Who does not find it makes it.
+    /// Every client that misses recomputes.
     Plain,
-    /// Who does not find it makes it if it has the lease, and waits otherwise.
+    /// Only the lease holder recomputes, and the others wait.
     Lease,
-    /// The same, but one makes it before it expires, and the others have the old one meanwhile.
+    /// The lease holder recomputes before expiry, and the others keep reading the old value.
     Early,
 }
 
 pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
-    scene.say("a hundred clients want one value all the time; it lives for 2 s, and takes 0.3 s to be made anew");
+    scene.say("100 clients read one value continuously; it has a TTL of 2 s and takes 0.3 s to recompute");
     let address = members(scene).await?.first().context("a member")?.clone();
     let mut claims = Vec::new();
     for (way, words) in [
-        (Way::Plain, "GET and SET: whoever misses it makes it"),
+        (Way::Plain, "GET and SET: every client that misses recomputes it"),
         (
             Way::Lease,
-            "LEASE and FILL: of those who miss it one makes it",
+            "LEASE and FILL: only one of the clients that miss recomputes it",
         ),
         (
             Way::Early,
-            "LEASE ... EARLY: one makes it before it expires",
+            "LEASE ... EARLY: one client recomputes it before it expires",
         ),
     ] {
         scene.say(words);
@@ -55,7 +55,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             clients.spawn(want(way, connection, Arc::clone(&source)));
         }
         scene.watch(15).await;
-        // Who wants it still may: an error ends a client, and the demonstration.
+        // Clients exit only on an error, which fails the demo.
         if let Some(ended) = clients.try_join_next() {
             ended??;
         }
@@ -66,12 +66,12 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         let [made, most, served, waited] =
             [made, at_once_most, &source.served, &source.waited].map(|count| count.load(Relaxed));
         scene.say(format!(
-            "    {served} requests: it was made {made} times, {most} at once; the slowest request took {waited} ms"
+            "    {served} requests: {made} recomputations, up to {most} at once; the slowest request took {waited} ms"
         ));
         let words = match way {
-            Way::Plain => "without a lease many make it at once",
-            Way::Lease => "with a lease nobody makes it while another does",
-            Way::Early => "nor if it is made before it expires",
+            Way::Plain => "without a lease, many clients recompute at once",
+            Way::Lease => "with a lease, only one client recomputes at a time",
+            Way::Early => "with early refresh, only one client recomputes at a time",
         };
         let is_alone = made > 0 && most == 1;
         claims.push(Claim::new(is_alone == (way != Way::Plain), words));
@@ -83,14 +83,14 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     Ok(claims)
 }
 
-/// What makes the value, and would rather not do so a hundred times at once.
+/// The backend that computes the value, with counters of its load.
 #[derive(Default)]
 struct Source {
     made: AtomicU64,
     at_once: AtomicU64,
     at_once_most: AtomicU64,
     served: AtomicU64,
-    /// The longest, in milliseconds.
+    /// The slowest request, in milliseconds.
     waited: AtomicU64,
 }
 
@@ -118,7 +118,7 @@ async fn want(way: Way, mut cache: Connection, source: Arc<Source>) -> anyhow::R
     }
 }
 
-/// Whether the client has the value; otherwise another makes it.
+/// Whether the client got the value. `false` means that another client is computing it.
 async fn get(way: Way, cache: &mut Connection, source: &Source) -> anyhow::Result<bool> {
     let lease = ["LEASE", "value", LEASE, "EARLY", "1000"];
     let (found, token) = match way {
@@ -133,7 +133,7 @@ async fn get(way: Way, cache: &mut Connection, source: &Source) -> anyhow::Resul
             let [found, turn] = answer.list() else {
                 anyhow::bail!("LEASE answered {answer:?}");
             };
-            // Negative: so long another has for it.
+            // A negative number is the time left on another client's lease.
             let turn = turn.integer().context("a number")?;
             (found.clone(), (turn > 0).then(|| turn.to_string()))
         }

@@ -1,4 +1,4 @@
-//! A table is written as a log of its changes, and made again of what compaction has left.
+//! Demo: writes a table as a changelog, and rebuilds it from the compacted log.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +14,9 @@ use crate::demo::scene::{Claim, Scene};
 
 const KEYS: u32 = 1000;
 const BATCH: usize = 500;
-/// So many changes a round has.
+/// Changes per round.
 const ROUND: usize = 20_000;
-/// What is not compacted yet is a segment at most, or as much as was left.
+/// The uncompacted tail is at most one segment, or as large as the compacted part.
 const LEFT: usize = ROUND / 2;
 const SETTINGS: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("segment.bytes", "32768")];
 
@@ -24,7 +24,7 @@ type Table = BTreeMap<Vec<u8>, Vec<u8>>;
 
 pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
     create(scene, 1, &SETTINGS).await?;
-    scene.say(format!("a topic keeps the latest value of each key; there are {KEYS}, and every tenth change deletes one"));
+    scene.say(format!("a compacted topic keeps the latest value of each of {KEYS} keys; one change in ten is a tombstone"));
     let (mut table, mut claims) = (Table::new(), Vec::new());
     let rounds = if scene.brief { 1 } else { 4 };
     for round in 1..=rounds {
@@ -43,7 +43,7 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
     }
     let leader = wait_in_sync(scene).await?;
     scene.say(format!(
-        "{}, the leader, is asked to end: each replica has compacted by itself",
+        "{}, the leader, is terminated; each replica has compacted independently",
         pod(leader)
     ));
     scene.signal(&pod(leader), Signal::TERM)?;
@@ -81,7 +81,7 @@ async fn write(scene: &Scene, changes: Vec<Record>) -> Result<()> {
     work.await?.ended().await
 }
 
-/// Makes a table of the log, once that has shrunk, and holds it against the one that was written.
+/// Waits until the log has shrunk, rebuilds the table from it, and compares that with the expected table.
 async fn rebuilt(scene: &Scene, written: &Table, leader: Leader) -> Result<Claim> {
     let log = wait(scene, "the log has shrunk", |client| {
         Ok(Some(read_all(client)?).filter(|log| log.len() <= LEFT))
@@ -89,12 +89,12 @@ async fn rebuilt(scene: &Scene, written: &Table, leader: Leader) -> Result<Claim
     let log = log.await?;
     let (left, mut table) = (log.len(), Table::new());
     scene.say(format!(
-        "{left} records are left of them on {}",
+        "{left} records remain on {}",
         pod(leader)
     ));
     apply(&mut table, log.into_values());
     let words = format!(
-        "{left} records on {} give the same {} rows as all that was written",
+        "{left} records on {} yield the same {} rows as the full changelog",
         pod(leader),
         written.len()
     );

@@ -1,4 +1,4 @@
-//! Leaders go in three ways under a producer.
+//! Demo: partition leaders are killed, paused and terminated while a producer writes.
 
 use anyhow::Result;
 use rustix::process::Signal;
@@ -8,16 +8,16 @@ use super::topic::{create, pod, read_all, wait, wait_in_sync, wait_succeeded};
 use crate::demo::scene::{Claim, Scene};
 
 const FAULTS: [(Signal, &str); 3] = [
-    (Signal::KILL, "killed, and started anew"),
-    (Signal::STOP, "stopped: it is there, and answers nobody"),
-    (Signal::TERM, "asked to end: it has others lead first"),
+    (Signal::KILL, "killed and restarted"),
+    (Signal::STOP, "paused (SIGSTOP)"),
+    (Signal::TERM, "terminated (SIGTERM), and transfers leadership first"),
 ];
 
 pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
     create(scene, 1, &[]).await?;
-    scene.say("three brokers keep a partition; a record is acknowledged when it is on the disks of all that are in sync");
+    scene.say("three brokers replicate a partition; a record is acknowledged when it is on the disks of all in-sync replicas");
     let load = Load::start(scene, 1).await?;
-    scene.say("a producer writes rising numbers, and sends again what is not acknowledged");
+    scene.say("a producer writes increasing numbers, and retries unacknowledged batches");
     for (signal, words) in &FAULTS[..if scene.brief { 1 } else { 3 }] {
         scene.watch(10).await;
         let leader = wait_in_sync(scene).await?;
@@ -34,14 +34,14 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         let waited = load.wait_written(scene).await?;
         scene.say(format!("the producer has waited for {waited:.1} s"));
         if *signal == Signal::STOP {
-            // The host may have taken it for dead, and started it anew.
+            // The host may have considered it dead and restarted it.
             let _ = scene.signal(&name, Signal::CONT);
             scene.say(format!(
-                "{name} goes on, and has to learn that it leads no more"
+                "{name} resumes, and must learn that it is no longer the leader"
             ));
         }
         wait_in_sync(scene).await?;
-        scene.say(format!("{name} has all records again"));
+        scene.say(format!("{name} is back in the ISR"));
     }
     scene.watch(5).await;
     let written = load.end().await?;
@@ -53,13 +53,13 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         Claim::new(
             is_there,
             format!(
-                "all {} records are where their producer heard that they are",
+                "all {} records are at their acknowledged offsets",
                 written.len()
             ),
         ),
         Claim::new(
             read.len() == written.len(),
-            format!("none is there twice: the log has {}", read.len()),
+            format!("no record is duplicated: the log has {}", read.len()),
         ),
     ])
 }

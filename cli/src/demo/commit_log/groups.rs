@@ -1,4 +1,4 @@
-//! Consumers of one group come, leave and die while a producer writes.
+//! Demo: consumers of one group join, leave and crash while a producer writes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::topic::{Work, create};
 use crate::demo::scene::{Claim, Scene};
 
 const PARTITIONS: i32 = 6;
-/// Who joins waits until the dead are missed.
+/// A join blocks until the sessions of dead members expire.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
@@ -37,7 +37,7 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
     let (ben, cleo) = (start("Ben").await?, start("Cleo").await?);
     wait_shared(scene, &ledger, &["Ada", "Ben", "Cleo"]).await?;
 
-    scene.say("Ben leaves, and says so");
+    scene.say("Ben leaves the group");
     ben.0.leaves.store(true, Relaxed);
     ben.1.ended().await?;
     wait_shared(scene, &ledger, &["Ada", "Cleo"]).await?;
@@ -46,13 +46,13 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
     cleo.1.ended().await?;
     let orphaned = ledger.entries().orphaned;
     scene.say(format!(
-        "Cleo dies with {orphaned} records that she has read and not committed; she is missed after {} s",
+        "Cleo crashes with {orphaned} records read but not committed; her session expires after {} s",
         SESSION_MS / 1000
     ));
     wait_shared(scene, &ledger, &["Ada"]).await?;
 
     let written = load.end().await?;
-    // One that was left out would be waited for in vain: the last of each partition is enough.
+    // Wait only for the last record of each partition: waiting for a skipped one would time out.
     let last = |partition| written.range(..(partition + 1, 0)).next_back();
     let all_read = async || {
         let entries = ledger.entries();
@@ -62,7 +62,7 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
             .then_some(()))
     };
     scene
-        .wait("the group has come to the end", all_read)
+        .wait("the group has consumed every record", all_read)
         .await?;
     ada.0.leaves.store(true, Relaxed);
     ada.1.ended().await?;
@@ -76,7 +76,7 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         Claim::new(
             entries.committed.keys().eq(written.keys()),
             format!(
-                "all {} records were dealt with, also the {orphaned} that Cleo took with her",
+                "all {} records were processed, including the {orphaned} that Cleo did not commit",
                 written.len()
             ),
         ),
@@ -87,16 +87,16 @@ pub(super) async fn show(scene: &Scene) -> Result<Vec<Claim>> {
         Claim::new(
             is_shared,
             format!(
-                "in none of {} generations a partition had two readers",
+                "no partition had two consumers in any of {} generations",
                 entries.parts.len()
             ),
         ),
     ])
 }
 
-/// Waits until these share all partitions, tells how, and lets them read for a while.
+/// Waits until all partitions are assigned to these members, prints the assignment, and lets them consume for a while.
 async fn wait_shared(scene: &Scene, ledger: &Ledger, names: &[&str]) -> Result<()> {
-    let shared = scene.wait("the partitions are shared anew", async || {
+    let shared = scene.wait("the group has rebalanced", async || {
         let last = ledger.entries().parts.clone().pop_last();
         Ok(last.filter(|(_, parts)| {
             parts.keys().eq(names) && parts.values().flatten().count() == PARTITIONS as usize

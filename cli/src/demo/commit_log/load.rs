@@ -1,4 +1,4 @@
-//! A producer that writes rising numbers to all partitions in turn, and keeps where each is said to be.
+//! Load generator: produces increasing numbers to the partitions in turn, and records the acknowledged offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ struct Shared {
     longest_ms: AtomicU64,
 }
 
-/// See the module.
+/// A running producer.
 pub struct Load {
     shared: Arc<Shared>,
     work: Work<BTreeMap<Spot, Record>>,
@@ -55,7 +55,7 @@ impl Load {
         Ok(Self { shared, work })
     }
 
-    /// Waits until more is acknowledged; the longest that a batch took since the last time, in seconds.
+    /// Waits for more acknowledgements. Returns the longest batch latency since the last call, in seconds.
     pub async fn wait_written(&self, scene: &Scene) -> Result<f64> {
         let acknowledged = || self.shared.acknowledged.load(Relaxed);
         let wanted = acknowledged() + 10 * BATCH;
@@ -64,7 +64,7 @@ impl Load {
         Ok(self.shared.longest_ms.swap(0, Relaxed) as f64 / 1000.0)
     }
 
-    /// Ends it; all that was acknowledged.
+    /// Stops the producer, and returns the acknowledged records.
     pub async fn end(self) -> Result<BTreeMap<Spot, Record>> {
         self.shared.is_over.store(true, Relaxed);
         self.work.ended().await

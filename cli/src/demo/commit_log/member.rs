@@ -1,4 +1,4 @@
-//! A member of a consumer group, by Kafka's classic protocol. It has dealt with a record when its commit is acknowledged.
+//! A consumer that uses Kafka's classic group protocol. A record counts as processed when its commit is acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -16,21 +16,21 @@ use crate::commit_log::client::Client;
 use crate::commit_log::read::Place;
 
 const GROUP: &str = "readers";
-/// Who is silent for so long is gone.
+/// The session timeout.
 pub const SESSION_MS: i32 = 3000;
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What all members have done.
+/// The history of all consumers.
 #[derive(Default)]
 pub struct Ledger(Mutex<Entries>);
 
 #[derive(Default)]
 pub struct Entries {
-    /// Who was to read what, by generation.
+    /// Each consumer's partitions, by generation.
     pub parts: BTreeMap<i32, BTreeMap<&'static str, Vec<i32>>>,
     /// How often each record was committed.
     pub committed: BTreeMap<Spot, u32>,
-    /// How many were read by one who died before it committed them.
+    /// Records that a consumer read but did not commit before it crashed.
     pub orphaned: usize,
 }
 
@@ -40,14 +40,14 @@ impl Ledger {
     }
 }
 
-/// How a member is to end.
+/// Tells a consumer to leave or to crash.
 #[derive(Default)]
 pub struct Fate {
     pub leaves: AtomicBool,
     pub dies: AtomicBool,
 }
 
-/// See the module.
+/// A member of the consumer group.
 pub struct Member<'a> {
     client: &'a mut Client,
     coordinator: i32,
@@ -70,7 +70,7 @@ impl<'a> Member<'a> {
         }
     }
 
-    /// Reads its part until its end; whatever goes wrong, it comes again.
+    /// Consumes until it is told to stop, and rejoins after any error.
     pub fn run(mut self, name: &'static str, fate: &Fate, ledger: &Ledger) -> Result<()> {
         while !fate.leaves.load(Relaxed) {
             match self.generation(name, fate, ledger) {
@@ -120,7 +120,7 @@ impl<'a> Member<'a> {
         Ok(())
     }
 
-    /// Answers which partitions are its own.
+    /// Joins the group, and returns the assigned partitions.
     fn join(&mut self, partitions: usize) -> Result<Vec<i32>> {
         let find = FindCoordinatorRequest {
             key: GROUP.into(),
@@ -144,7 +144,7 @@ impl<'a> Member<'a> {
         }
         fine(joined.error)?;
         (self.id, self.generation) = (joined.member, joined.generation);
-        // Only the leader is told who is there.
+        // Only the group leader receives the member list.
         let members = joined.members.len();
         let assignments = (0..).zip(joined.members).map(|(first, one)| Assignment {
             member: one.member,
@@ -165,7 +165,7 @@ impl<'a> Member<'a> {
             .collect())
     }
 
-    /// Goes on where the group was.
+    /// Seeks to the group's committed offsets.
     fn resume(&mut self, places: &mut [Place]) -> Result<()> {
         let request = OffsetFetchRequest {
             group: GROUP.into(),

@@ -1,4 +1,4 @@
-//! The topic of a demonstration, and clients of it that work beside the narration.
+//! The demo topic, and helpers that run blocking Kafka clients in the background.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::demo::scene::Scene;
 
 pub const TOPIC: &str = "shown";
 const BROKERS: usize = 3;
-/// A broker that is stopped refuses nobody: clients must tire of it.
+/// A paused broker still accepts connections, so clients need a short timeout.
 pub const PATIENCE: Duration = Duration::from_secs(2);
 
 /// A partition and an offset in it.
@@ -23,7 +23,7 @@ pub type Spot = (i32, i64);
 /// Key and value.
 pub type Record = (Option<Vec<u8>>, Option<Vec<u8>>);
 
-/// A client on a thread of its own, which nobody waits for when the program ends.
+/// A client on a detached thread, which does not delay the program's exit.
 pub struct Work<T>(oneshot::Receiver<Result<T>>);
 
 impl<T: Send + 'static> Work<T> {
@@ -45,7 +45,7 @@ impl<T: Send + 'static> Work<T> {
     }
 }
 
-/// Asks brokers until they give what is waited for.
+/// Polls the brokers until the closure returns a value.
 pub async fn wait<T: Send + 'static>(
     scene: &Scene,
     what: &str,
@@ -60,7 +60,7 @@ pub async fn wait<T: Send + 'static>(
     scene.wait(what, asked).await
 }
 
-/// Makes it, with these settings.
+/// Creates the topic with these settings.
 pub async fn create(scene: &Scene, partitions: i32, settings: &[(&str, &str)]) -> Result<()> {
     let settings = settings.iter().map(|(name, value)| ConfigEntry {
         name: (*name).to_owned(),
@@ -78,12 +78,12 @@ pub async fn create(scene: &Scene, partitions: i32, settings: &[(&str, &str)]) -
     };
     let create = move |client: &mut Client| {
         let made = client.ask_any(5, &request)?.topics.pop();
-        let error = made.context("the answer tells nothing")?.error;
+        let error = made.context("the response contains no topic")?.error;
         let is_there = [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&error);
         ensure!(is_there, "{error}");
         Ok(Some(()))
     };
-    wait(scene, "the topic is made", create).await
+    wait(scene, "the topic is created", create).await
 }
 
 fn described(client: &mut Client) -> Result<Vec<MetadataTopic>> {
@@ -96,7 +96,7 @@ fn first_partition(client: &mut Client) -> Result<MetadataPartition> {
     partitions.next().context("it has no partition")
 }
 
-/// Who leads its first partition, and in which epoch.
+/// The leader of the first partition, and its epoch.
 #[derive(Clone, Copy)]
 pub struct Leader {
     pub broker: i32,
@@ -116,30 +116,30 @@ async fn wait_led(
     .await
 }
 
-/// Once every broker has all of that partition.
+/// Waits until all brokers are in the first partition's ISR.
 pub async fn wait_in_sync(scene: &Scene) -> Result<Leader> {
     let have_all = |first: &MetadataPartition| first.isr.len() == BROKERS;
     wait_led(scene, "all replicas are in sync", have_all).await
 }
 
-/// Once its epoch is over. One that is back before it is missed may lead in the next.
+/// Waits for a later leader epoch. A broker that restarts before its session expires may be the leader again.
 pub async fn wait_succeeded(scene: &Scene, old: Leader) -> Result<Leader> {
     let is_later = move |first: &MetadataPartition| first.leader_epoch > old.epoch;
-    wait_led(scene, "the next one leads", is_later).await
+    wait_led(scene, "a new leader is elected", is_later).await
 }
 
-/// Its pod.
+/// The leader's pod name.
 pub fn pod(leader: Leader) -> String {
     format!("demo-clg-{}", leader.broker)
 }
 
-/// Its partitions, from their beginning.
+/// A cursor at the start of each partition.
 pub fn beginnings(client: &mut Client) -> Result<Vec<Place>> {
     let topics = described(client)?;
     places(client, &topics)
 }
 
-/// What follows in these partitions; it is waited for a moment.
+/// Fetches the next records of these partitions, with a short wait.
 pub fn read_on(client: &mut Client, places: &mut [Place]) -> Result<BTreeMap<Spot, Record>> {
     let mut records = BTreeMap::new();
     read(client, places, 50, |place, batch| {
@@ -156,7 +156,7 @@ pub fn read_on(client: &mut Client, places: &mut [Place]) -> Result<BTreeMap<Spo
     Ok(records)
 }
 
-/// All that it has.
+/// Reads the whole topic.
 pub fn read_all(client: &mut Client) -> Result<BTreeMap<Spot, Record>> {
     let (mut places, mut records) = (beginnings(client)?, BTreeMap::new());
     while places.iter().any(|place| place.next < place.end) {

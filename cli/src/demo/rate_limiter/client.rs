@@ -1,4 +1,4 @@
-//! Asks members by HTTP, as anybody would.
+//! A minimal client of the RateLimiter's HTTP API.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Longer than an answer takes of a member that lives.
+/// Longer than any response from a healthy member takes.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What the member at this URL answers to a document.
+/// Posts a JSON document to a member, and returns the JSON response.
 pub(super) async fn post(member: &str, path: &str, document: &Value) -> anyhow::Result<Value> {
     let address = member.strip_prefix("http://").context("a plain URL")?;
     let document = document.to_string();
@@ -26,10 +26,10 @@ pub(super) async fn post(member: &str, path: &str, document: &Value) -> anyhow::
     };
     let said = timeout(PATIENCE, asked).await??;
     let document = said.split_once("\r\n\r\n").map(|(_, document)| document);
-    serde_json::from_str(document.unwrap_or_default()).with_context(|| format!("it said {said:?}"))
+    serde_json::from_str(document.unwrap_or_default()).with_context(|| format!("invalid response: {said:?}"))
 }
 
-/// Asks a member so many times for each of these, which are keys and values; how many may go on, of each.
+/// Checks each descriptor `requests` times, and returns how many checks were allowed for each.
 pub(super) async fn allowed(
     member: &str,
     descriptors: &[Value],

@@ -1,4 +1,4 @@
-//! One limit, of which all members are asked at the same time.
+//! Demo: three members enforce one limit under concurrent requests.
 
 use std::time::{Duration, Instant};
 
@@ -12,13 +12,13 @@ use crate::demo::scene::{Claim, Scene};
 const LIMIT: usize = 600;
 /// Requests that a member gets at once.
 const AT_ONCE: usize = 20;
-/// When nobody has let anything through for so long, nobody will: what was lent is back by then.
+/// After this long without an allowed request the limit is exhausted: unused leases have been returned by then.
 const QUIET: Duration = Duration::from_millis(1500);
 
 const WAYS: [(&str, &str); 3] = [
-    ("Owner", "one member decides, and the others ask him"),
-    ("Lease", "he lends the others some ahead"),
-    ("Gossip", "each decides alone, and tells the others"),
+    ("Owner", "one member decides, and the others forward to it"),
+    ("Lease", "the owner leases quota to the others in advance"),
+    ("Gossip", "each member decides locally, and gossips its counts"),
 ];
 
 pub(super) fn resource() -> Value {
@@ -35,7 +35,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     let members = scene.endpoints().await?;
     ensure!(members.len() == 3, "three members serve: {members:?}");
     scene.say(format!(
-        "{LIMIT} requests an hour may go on; three members are asked for more, all at once"
+        "the limit is {LIMIT} requests an hour; three members receive more than that concurrently"
     ));
     let mut claims = Vec::new();
     for (way, words) in WAYS {
@@ -57,12 +57,12 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             sums[0], sums[1], sums[2]
         ));
         claims.push(match way {
-            "Owner" => Claim::new(total == LIMIT, "with an owner exactly the limit went on"),
-            "Lease" => Claim::new(total <= LIMIT, "with loans no more than the limit went on"),
+            "Owner" => Claim::new(total == LIMIT, "with an owner, exactly the limit was allowed"),
+            "Lease" => Claim::new(total <= LIMIT, "with leases, at most the limit was allowed"),
             _ => Claim::new(
                 total >= LIMIT,
                 format!(
-                    "with gossip nobody was refused early; {} more went on before all had heard",
+                    "with gossip, no request was denied early; {} extra were allowed before the counts converged",
                     total.saturating_sub(LIMIT)
                 ),
             ),

@@ -1,4 +1,4 @@
-//! Members are told to end, one after the other, as an upgrade does it: what they counted goes on counting.
+//! Demo: members are terminated one at a time, as in a rolling upgrade, and their counters survive.
 
 use anyhow::{Context, ensure};
 use rustix::process::Signal;
@@ -25,11 +25,11 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         .collect();
     let mut had = vec![0; USERS];
     scene.say(format!(
-        "each of {USERS} users may ask {LIMIT} times a day; they ask all members all the time"
+        "each of {USERS} users may send {LIMIT} requests a day; they send to all members continuously"
     ));
     let ask = async |had: &mut Vec<usize>, requests: usize| {
         for member in &members {
-            // One that is just ending answers nobody.
+            // A terminating member does not respond.
             let more = allowed(member, &users, requests).await.unwrap_or_default();
             had.iter_mut()
                 .zip(more)
@@ -42,7 +42,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         let name = pod["metadata"]["name"].as_str().context("a name")?;
         let total: usize = had.iter().sum();
         scene.say(format!(
-            "{name} is told to end; {total} requests have gone on"
+            "{name} is terminated; {total} requests were allowed so far"
         ));
         let restarts = |pods: &[Value]| {
             let pod = pods.iter().find(|it| it["metadata"]["name"] == name);
@@ -50,16 +50,16 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         };
         let before = restarts(&pods);
         scene.signal(name, Signal::TERM)?;
-        let back = scene.wait("another process is in its place", async || {
+        let back = scene.wait("the member has restarted", async || {
             ask(&mut had, 1).await;
             Ok((restarts(&scene.pods()) != before).then_some(()))
         });
         back.await?;
         scene.wait_ready().await?;
-        scene.say(format!("{name} is back, and has again what it had"));
+        scene.say(format!("{name} is back, with its counters"));
         scene.watch(5).await;
     }
-    // All that is left.
+    // Use up the remaining quota.
     for _ in 0..3 {
         ask(&mut had, LIMIT / 2).await;
     }
@@ -67,6 +67,6 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
     Ok(vec![Claim::new(
         most <= LIMIT,
-        format!("each user had {least} to {most} requests of his {LIMIT}"),
+        format!("each user was allowed {least} to {most} requests, with a limit of {LIMIT}"),
     )])
 }

@@ -1,4 +1,4 @@
-//! A member that does not reach the others says what each rule wants then.
+//! Demo: a partitioned member follows each rule's `onPartition` policy.
 
 use std::net::IpAddr;
 
@@ -13,9 +13,9 @@ use crate::demo::scene::{Claim, Scene};
 const LIMIT: usize = 30;
 const USERS: usize = 20;
 const ANSWERS: [(&str, &str); 3] = [
-    ("Local", "its share of the limit goes on"),
-    ("Deny", "nothing does"),
-    ("Allow", "everything does"),
+    ("Local", "its share of the limit is allowed"),
+    ("Deny", "nothing is allowed"),
+    ("Allow", "everything is allowed"),
 ];
 
 pub(super) fn resource() -> Value {
@@ -33,7 +33,7 @@ fn users(answer: &str) -> Vec<Value> {
     users.collect()
 }
 
-/// Whether a member decides on all of them without the others, or on none.
+/// Whether a member decides all descriptors without the others (`alone`), or none of them.
 async fn is_alone(member: &str, alone: bool) -> anyhow::Result<Option<()>> {
     for (answer, _) in ANSWERS {
         for user in users(answer) {
@@ -60,12 +60,12 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     let addresses = members.iter().map(|url| address(url));
     let addresses = addresses.collect::<anyhow::Result<Vec<_>>>()?;
     scene.say(format!(
-        "each of {USERS} users may ask {LIMIT} times an hour"
+        "each of {USERS} users may send {LIMIT} requests an hour"
     ));
     scene.watch(5).await;
     let cut = NetworkPartition::between(addresses[0], &addresses[1..])?;
     scene.say(format!(
-        "{} does not reach the others any more, nor they it",
+        "{} is partitioned from the other members",
         addresses[0]
     ));
     scene
@@ -84,12 +84,12 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         let (least, most) = (each.iter().min(), each.iter().max());
         let (least, most) = (least.copied().unwrap_or(0), most.copied().unwrap_or(0));
         scene.say(format!(
-            "    onPartition: {answer}: {least} to {most} of {LIMIT} went on, of each user"
+            "    onPartition: {answer}: {least} to {most} of {LIMIT} allowed per user"
         ));
         let holds = (least, most) == (expected, expected);
         claims.push(Claim::new(
             holds,
-            format!("cut off, with {answer}: {words}"),
+            format!("partitioned, with {answer}: {words}"),
         ));
     }
     scene
@@ -97,7 +97,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             is_alone(&members[1], false).await
         })
         .await?;
-    scene.say("the two others have taken over what was its own, and do not know what it counted");
+    scene.say("the other two members have taken over its keys, without its counts");
     let mut both = allowed(&members[1], &users("Deny"), LIMIT).await?;
     let other = allowed(&members[2], &users("Deny"), LIMIT).await?;
     both.iter_mut()
@@ -106,11 +106,11 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     let refused = both.iter().filter(|both| **both == 0).count();
     claims.push(Claim::new(
         both.iter().all(|both| *both <= LIMIT),
-        format!("together those keep the whole limit; with Deny they refuse the {refused} users that were its own"),
+        format!("the majority enforces the full limit; with Deny it rejects the {refused} users that the partitioned member owned"),
     ));
     scene.watch(10).await;
     cut.heal()?;
-    scene.say("all reach each other again");
+    scene.say("the partition is healed");
     scene
         .wait("they decide together", async || {
             is_alone(&members[0], false).await
@@ -122,7 +122,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             .iter()
             .zip(both)
             .all(|(after, both)| after + both <= LIMIT),
-        "who is back goes by what the others counted, and refuses who has had his limit",
+        "the returning member adopts the majority's counts, and denies users who are over the limit",
     ));
     Ok(claims)
 }

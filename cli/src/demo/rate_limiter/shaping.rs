@@ -1,4 +1,4 @@
-//! A bucket that runs out evenly: requests are not refused, but told when to go on.
+//! Demo: a leaky bucket delays requests instead of denying them.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     let mut claims = Vec::new();
     for burst in 1..=if scene.brief { 1 } else { 4 } {
         scene.say(format!(
-            "burst {burst}: {AT_ONCE} requests come at once; {A_SECOND} a second are to go on"
+            "burst {burst}: {AT_ONCE} requests arrive at once; the rate is {A_SECOND} per second"
         ));
         let begun = Instant::now();
         let mut going = JoinSet::new();
@@ -43,7 +43,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
         gone.sort_unstable();
         draw(scene, &gone);
         let allowed = gone.iter().filter(|(_, is_allowed)| *is_allowed).count();
-        // However slow this machine is: nobody is told to go on before his turn.
+        // This holds on a slow machine too: no request may proceed before its turn.
         let turns = (0..AT_ONCE).map(|turn| Duration::from_secs(1) * turn / A_SECOND);
         let early = gone
             .iter()
@@ -52,16 +52,16 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             .count();
         claims.push(Claim::new(
             allowed == gone.len() && early == 0,
-            format!("burst {burst}: {allowed} went on, {early} of them before their turn"),
+            format!("burst {burst}: {allowed} allowed, {early} of them before their turn"),
         ));
         scene.watch(10).await;
-        // The line is empty again: the next burst is like the first.
+        // Let the queue drain, so that the next burst behaves like the first.
         sleep(Duration::from_millis(100)).await;
     }
     Ok(claims)
 }
 
-/// How many went on in each quarter of a second.
+/// Draws how many requests proceeded in each 250 ms.
 fn draw(scene: &Scene, gone: &[(Duration, bool)]) {
     let quarter = |at: &Duration| at.as_millis() / 250;
     for number in 0..=gone.last().map_or(0, |(at, _)| quarter(at)) {

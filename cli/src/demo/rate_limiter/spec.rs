@@ -1,4 +1,4 @@
-//! What demonstrations run on.
+//! The resources that the RateLimiter demos run on.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ pub(super) fn alone(rules: Value) -> Value {
     resource(json!({ "rules": rules }))
 }
 
-/// Three that keep them together.
+/// A cluster of three members with these rules.
 pub(super) fn cluster(rules: Value) -> Value {
     resource(json!({ "mode": "Cluster", "replicas": 3, "rules": rules }))
 }

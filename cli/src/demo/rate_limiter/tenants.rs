@@ -1,4 +1,4 @@
-//! Limits within limits: of a customer, and of each of his users.
+//! Demo: nested limits, per tenant and per user.
 
 use anyhow::Context;
 use serde_json::{Value, json};
@@ -26,7 +26,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     let members = scene.endpoints().await?;
     let member = members.first().context("a member")?;
     scene.say(format!(
-        "each customer may ask {OF_TENANT} times an hour, and each of his users {OF_USER} times; a partner has no limit"
+        "each tenant may send {OF_TENANT} requests an hour, and each of its users {OF_USER}; a partner has no limit"
     ));
     let users = |tenant: &str| -> Vec<Value> {
         let users = (0..USERS).map(|user| json!({ "tenant": tenant, "user": format!("u{user}") }));
@@ -34,9 +34,9 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     };
     let (loud, quiet, partner) = (users("loud"), users("quiet"), users("partner"));
     let (mut of_loud, mut of_quiet, mut of_partner) = (vec![0; USERS], 0, 0);
-    // In each round the loud one asks for more than his limit, and the quiet one's users once.
+    // In each round the noisy tenant exceeds its limit, and each user of the quiet tenant sends one request.
     for round in 1..=5 {
-        // The first user begins, and gets what one user may have.
+        // The first user starts early, and reaches the per-user limit.
         let first = allowed(member, &loud[..1], OF_USER / 2).await?;
         let all = allowed(member, &loud, OF_USER / 2).await?;
         of_loud[0] += first[0];
@@ -52,7 +52,7 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
             .sum::<usize>();
         let total: usize = of_loud.iter().sum();
         scene.say(format!(
-            "    round {round}: the loud one has had {total}; of the quiet one's {USERS} requests {more} went on"
+            "    round {round}: the noisy tenant has used {total}; {more} of the quiet tenant's {USERS} requests were allowed"
         ));
         scene.watch(5).await;
     }
@@ -61,16 +61,16 @@ pub(super) async fn show(scene: &Scene) -> anyhow::Result<Vec<Claim>> {
     Ok(vec![
         Claim::new(
             total == OF_TENANT,
-            format!("the loud customer got {total}, which is his limit"),
+            format!("the noisy tenant was allowed {total} requests, which is its limit"),
         ),
         Claim::new(
             most <= OF_USER,
-            format!("none of his users got more than {OF_USER}, but {most} at most"),
+            format!("none of its users exceeded {OF_USER}; the maximum was {most}"),
         ),
-        Claim::new(of_quiet == 5 * USERS, "the quiet one was never refused"),
+        Claim::new(of_quiet == 5 * USERS, "the quiet tenant was never denied"),
         Claim::new(
             of_partner == 5 * USERS * OF_USER / 2,
-            "nor was the partner, who asked most",
+            "the partner, which sent the most, was never denied",
         ),
     ])
 }
