@@ -1,35 +1,35 @@
-//! Tables of good, bad and changed resources, as data: quorate-plan's tests judge them by the CRD's CEL rules and by its
-//! validation, and a run against a real API server by what that says.
+//! Validation test cases. quorate-plan's tests run them through the CRD's CEL rules and its own validation; the Kubernetes tests
+//! run them against a real API server.
 
 use serde::Deserialize;
 use serde_json::Value;
 
-/// One resource to judge.
+/// One test case.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Case {
-    /// What is tried, in words.
+    /// Description of the case.
     pub case: String,
     /// The resource's name; `demo` when absent.
     pub name: Option<String>,
     /// The spec before a change; a creation when absent.
     pub old: Option<Value>,
-    /// The spec to judge.
+    /// The spec to validate.
     pub spec: Value,
-    /// What the refusal must say; accepted when absent.
+    /// Text that the error must contain. If absent, the resource must be accepted.
     pub error: Option<String>,
-    /// Who refuses it.
+    /// The layer that rejects it.
     #[serde(default)]
     pub by: By,
 }
 
-/// Who refuses a bad resource.
+/// The validation layer that rejects a resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub enum By {
     /// The CRD's CEL rules, which quorate-plan runs too.
     #[default]
     Rule,
-    /// The schema: an API server in its own words, the embedded host when it reads or checks the resource.
+    /// The OpenAPI schema, checked by an API server or by the embedded host.
     Schema,
     /// The guards of quorate-plan alone; an API server accepts it and the resource becomes Degraded.
     Guard,

@@ -1,9 +1,8 @@
 //! The custom resources of quorate.dev.
 //!
-//! A kind is a folder ([`raft_cluster`]); what kinds share (pods, storage, TLS, monitoring, objectives, the service,
-//! conditions) are types of their own in [`common`]. Each rule of the CRD is a constant beside the type that it guards, a
-//! pair of CEL expression and message; the API server runs it, and so does quorate-plan, for the embedded host has none. The
-//! bounds of numbers are made of a kind's table in quorate-wire.
+//! Each kind is a module, such as [`raft_cluster`]; shared types are in [`common`]. Each validation rule is a constant next to
+//! its type: a CEL expression and a message. The API server evaluates the rules, and so does quorate-plan, because the embedded
+//! host has no API server. Numeric bounds come from the kind's limit table in quorate-wire.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod cache;

@@ -23,8 +23,7 @@ const DECIMAL: [(&str, i32); 10] = [
 ];
 const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
-/// The value in billionths, which every quantity is a whole number of; `None` when it is no quantity, negative or
-/// too large to mean anything.
+/// The value in billionths, the smallest unit of a quantity. `None` if it is invalid, negative or overflows.
 ///
 /// Grammar: `k8s.io/apimachinery/pkg/api/resource`, the comment on `Quantity`.
 pub fn nanos(quantity: &Quantity) -> Option<u128> {
@@ -56,8 +55,8 @@ pub fn whole(quantity: &Quantity) -> Option<u128> {
     nanos(quantity).map(|nanos| nanos.div_ceil(BILLION))
 }
 
-/// The one way to write an amount: what is equal has the same text, and the same text in a pod template restarts nobody. The
-/// shortest that keeps it, as `200m` for `0.2` and `512Mi` for `536870912`. What is no quantity stays as it is.
+/// The shortest exact form, such as `200m` for `0.2` and `512Mi` for `536870912`. Equal amounts get the same text, so respelling
+/// one does not change the pod template and restart pods. An invalid quantity is returned unchanged.
 pub fn canonical(quantity: &Quantity) -> Quantity {
     let Some(nanos) = nanos(quantity) else {
         return quantity.clone();
@@ -82,7 +81,7 @@ pub fn canonical(quantity: &Quantity) -> Quantity {
         .map_or_else(|| quantity.clone(), Quantity)
 }
 
-/// In the largest of these units that it is a whole number of.
+/// Formats an amount in the largest unit that divides it.
 fn written<'n>(amount: u128, units: impl Iterator<Item = (&'n str, u128)>) -> Option<String> {
     let fitting = units.filter(|(_, size)| amount.is_multiple_of(*size));
     let (name, size) = fitting.last()?;

@@ -1,10 +1,10 @@
-//! What every resource obeys, and how a rule comes into a schema.
+//! Validation rules common to all kinds, and helpers that add rules to a schema.
 
 use quorate_wire::{Limit, Relation};
 use schemars::Schema;
 use serde_json::{Value, json};
 
-/// A CEL expression and what to say when it does not hold: the field's name and the way out.
+/// A CEL expression and its error message, which names the field and the fix.
 pub type Rule = (&'static str, &'static str);
 
 /// Pods, Services and claims carry the resource's name with a suffix, and each of those is one DNS label.
@@ -13,10 +13,11 @@ pub const NAME: Rule = (
     "metadata.name must be a DNS label of at most 40 characters that begins with a letter: pods and Services carry it with a suffix",
 );
 
-/// The form of an image reference, far enough to catch a slip; the registry judges the rest.
+/// A rough syntax check that catches typos. The registry validates the rest.
 pub const IMAGE: Rule = (
     "self.matches('^[a-zA-Z0-9][-a-zA-Z0-9._/:@]*$')",
-    "image must be an image reference without spaces, as registry.example.com/quorate:1.2.3; leave it out for the operator's own",
+    "image must be an image reference without spaces, such as registry.example.com/quorate:1.2.3; omit it to use the \
+     operator's image",
 );
 
 /// The version becomes a label.
@@ -25,14 +26,14 @@ pub const VERSION: Rule = (
     "version must be letters, digits, '-', '_' and '.', as the image's binary reports it (1.2.3); leave it out to accept any",
 );
 
-/// Adds rules to a schema, for `#[schemars(transform = ...)]` on a shared fragment: whoever uses the fragment gets them.
+/// Adds rules to a schema. Used in `#[schemars(transform = ...)]` on a shared type, so that every kind gets them.
 pub fn attach(schema: &mut Schema, rules: &[Rule]) {
     for (rule, message) in rules {
         add(schema.ensure_object(), rule, message);
     }
 }
 
-/// Gives each number of a block of the spec the bounds that its row says, for `#[schemars(transform = ...)]`.
+/// Adds a bounds rule for each limit in a block of the spec, for `#[schemars(transform = ...)]`.
 pub fn bound(schema: &mut Schema, block: &str, limits: &[Limit]) {
     let Some(Value::Object(properties)) = schema.get_mut("properties") else {
         return;
@@ -54,7 +55,7 @@ pub fn bound(schema: &mut Schema, block: &str, limits: &[Limit]) {
     }
 }
 
-/// Gives a block of the spec what its numbers must be to each other.
+/// Adds the rules that relate two limits in a block of the spec.
 pub fn relate(schema: &mut Schema, block: &str, relations: &[Relation]) {
     for relation in relations.iter().filter(|it| it.larger.block() == block) {
         let message = format!("{} {}", relation.larger.field, relation.demand());

@@ -1,4 +1,4 @@
-//! A certificate, its key, and whom its holder trusts.
+//! Parses a certificate chain, its private key and the trusted CAs.
 
 use std::sync::Arc;
 
@@ -15,70 +15,70 @@ use rustls::{RootCertStore, crypto};
 /// The last second of the year 9999, after which no certificate can end.
 const NEVER: i64 = 253_402_300_799;
 
-/// What a Secret or a folder holds.
+/// The PEM contents of a TLS Secret or directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Pem<'p> {
-    /// `tls.crt`: the certificate, and those between it and the authority's.
+    /// `tls.crt`: the leaf certificate and any intermediates.
     pub certificate: &'p [u8],
     /// `tls.key`: its private key.
     pub key: &'p [u8],
-    /// `ca.crt`: whom to trust.
+    /// `ca.crt`: the trusted CAs.
     pub authority: &'p [u8],
 }
 
-/// Why certificates are of no use. Each message names the file and what to do.
+/// Why certificates are unusable. Each message names the file and the fix.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Fault {
-    /// There is no PEM block of the kind that belongs there.
+    /// A file lacks the expected PEM block.
     #[error("{file} holds no {what} ({detail}): put it there in PEM form")]
     Pem {
         /// The file.
         file: &'static str,
-        /// What belongs there.
+        /// The expected content.
         what: &'static str,
         /// What was found.
         detail: String,
     },
     /// Key and certificate do not belong together.
     #[error(
-        "tls.key and tls.crt do not fit together ({0}): put the key there that the certificate was made for"
+        "tls.key and tls.crt do not fit together ({0}): use the key that the certificate was issued for"
     )]
     Key(String),
     /// The authority's certificates cannot be used.
     #[error("ca.crt cannot be used as certificate authority: {0}")]
     Authority(String),
-    /// It is no time for them.
-    #[error("{whose} {how}: nobody accepts it; put one there that is valid now")]
+    /// The certificate is expired or not yet valid.
+    #[error("{whose} {how}: replace it with a certificate that is valid now")]
     Time {
-        /// The certificate, in words.
+        /// Description of the certificate.
         whose: String,
-        /// How it is outside of its time.
+        /// When it expired or becomes valid.
         how: String,
     },
-    /// Whoever trusts this authority refuses the certificate.
+    /// The certificate does not verify against the CA.
     #[error(
         "{whose} would be refused by peers that trust ca.crt ({detail}): have it issued by that authority, for client and \
          server authentication"
     )]
     Untrusted {
-        /// The certificate, in words.
+        /// Description of the certificate.
         whose: String,
         /// Why.
         detail: String,
     },
-    /// Members would not be known by it.
+    /// The certificate lacks members' DNS names.
     #[error(
-        "{whose} lacks {missing}, by which peers and the operator call members: have one issued with such names"
+        "{whose} lacks {missing}, which peers and the operator use to reach members: issue a certificate with these names"
     )]
     Names {
-        /// The certificate, in words.
+        /// Description of the certificate.
         whose: String,
         /// The names.
         missing: String,
     },
 }
 
-/// Certificates that belong together, whoever accepts them.
+/// A parsed certificate with its matching key. [`Credentials::check`] verifies trust and validity.
 #[derive(Clone, Debug)]
 pub struct Credentials {
     /// The certificate chain and its key.
@@ -89,17 +89,17 @@ pub struct Credentials {
     pub servers: Arc<WebPkiServerVerifier>,
     /// The names in the certificate.
     pub(crate) names: Vec<String>,
-    /// From when on all that is needed is valid, in seconds after 1970.
+    /// Start of the chain's validity, in Unix seconds.
     pub(crate) from: i64,
-    /// Until when.
+    /// End of the validity of the chain and the CA, in Unix seconds.
     pub(crate) until: i64,
 }
 
 impl Credentials {
-    /// Reads them.
+    /// Parses the PEM files.
     ///
     /// # Errors
-    /// When a part is none of its sort, or the parts do not belong together.
+    /// If a file is invalid or the key does not match the certificate.
     pub fn read(pem: Pem<'_>) -> Result<Self, Fault> {
         let chain = certificates("tls.crt", pem.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(pem.key).map_err(|error| Fault::Pem {
@@ -126,7 +126,7 @@ impl Credentials {
         let servers = servers.build().map_err(authority)?;
 
         let (from, until) = lifetime(&*clients, &own.cert);
-        // Those who look at the authority's end too are not ours, but they are clients.
+        // rustls ignores the CA's expiry, but other clients check it.
         let authorities = trusted
             .chunks(1)
             .map(|authority| lifetime(&*clients, authority).1);
@@ -155,8 +155,8 @@ fn certificates(file: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
     }
 }
 
-/// From when and until when all of a chain is valid. The verifier looks at the time first, and says of whatever is out of it
-/// when its own begins or ends: so it is asked about the ends of all times, and about those that it names.
+/// The period in which the whole chain is valid. The verifier checks validity first and reports the violated bound, so this
+/// probes it with the extreme times and then with each bound that it reports.
 fn lifetime(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> (i64, i64) {
     let Some((end, between)) = chain.split_first() else {
         return (0, NEVER);
@@ -177,13 +177,13 @@ fn lifetime(verifier: &dyn ClientCertVerifier, chain: &[CertificateDer<'_>]) -> 
     (from, until)
 }
 
-/// Of seconds after 1970.
+/// Converts Unix seconds.
 pub(crate) fn time(seconds: i64) -> UnixTime {
     let seconds = u64::try_from(seconds).unwrap_or_default();
     UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds))
 }
 
-/// The names of a certificate, as whoever misses one is told them.
+/// The certificate's subject alternative names, extracted from the error for a name that never matches.
 fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
     let (Ok(parsed), Ok(nobody)) = (
         ParsedCertificate::try_from(certificate),

@@ -1,4 +1,4 @@
-//! The judgement.
+//! Certificate validation: trust, DNS names and expiry.
 
 use jiff::Timestamp;
 use quorate_wire::{CertificateFault, CertificateNames};
@@ -11,13 +11,13 @@ use crate::{Credentials, Fault, Pem};
 
 const DAY: i64 = 24 * 60 * 60;
 
-/// So long before its end a certificate is to be renewed; of one that lives shorter, when a tenth of its life is left.
+/// How long before expiry the warning starts, capped at a tenth of the certificate's lifetime.
 const WARNING: i64 = 14 * DAY;
 
-/// So many names are told of a certificate.
+/// How many names a message lists.
 const TOLD: usize = 3;
 
-/// What is wrong with certificates for members that are called so, at a time.
+/// Returns the first error or warning about certificates for these names at `now`.
 pub fn judge(pem: Pem<'_>, names: &CertificateNames, now: Timestamp) -> Option<CertificateFault> {
     let credentials = match Credentials::read(pem) {
         Ok(credentials) => credentials,
@@ -35,10 +35,10 @@ pub fn judge(pem: Pem<'_>, names: &CertificateNames, now: Timestamp) -> Option<C
 }
 
 impl Credentials {
-    /// Whether peers that trust the same authorities accept these of members that are called so, at a time.
+    /// Checks that peers with the same CAs accept the certificate for all member names at `now`.
     ///
     /// # Errors
-    /// The first reason why not.
+    /// The first failed check.
     pub fn check(&self, members: &[String], now: Timestamp) -> Result<(), Fault> {
         if let Some(how) = self.out_of_time(now) {
             let whose = self.described();
@@ -78,28 +78,28 @@ impl Credentials {
         })
     }
 
-    /// How many seconds are left until the first of these ends; fewer than none afterwards.
+    /// Seconds until the earliest expiry; negative afterwards.
     pub fn seconds_left(&self, now: Timestamp) -> i64 {
         self.until.saturating_sub(now.as_second())
     }
 
-    /// How they are outside of their time, if so.
+    /// Describes the problem if the certificate is expired or not yet valid.
     pub fn out_of_time(&self, now: Timestamp) -> Option<String> {
         let now = now.as_second();
         if now > self.until {
-            return Some(format!("ran out {} ago", lasting(now - self.until)));
+            return Some(format!("expired {} ago", lasting(now - self.until)));
         }
-        (now < self.from).then(|| format!("is not valid yet, but in {}", lasting(self.from - now)))
+        (now < self.from).then(|| format!("is not valid yet: it becomes valid in {}", lasting(self.from - now)))
     }
 
-    /// That they are to be renewed by now, in words.
+    /// A warning if the certificate is due for renewal.
     pub fn ends_soon(&self, now: Timestamp) -> Option<String> {
         let left = self.seconds_left(now);
         let life = self.until.saturating_sub(self.from);
         let is_due = left < WARNING.min(life / 10);
         is_due.then(|| {
             let (whose, left) = (self.described(), lasting(left));
-            format!("{whose} runs out in {left}: put a renewed one there, which members take without a restart")
+            format!("{whose} expires in {left}: renew it; members reload it without a restart")
         })
     }
 
@@ -113,12 +113,12 @@ impl Credentials {
         self.names.iter().all(is_members).then(|| {
             let whose = self.described();
             format!(
-                "{whose} has no name by which clients could call: have one issued with {wanted} too"
+                "{whose} has no DNS name for clients: issue a certificate that also covers {wanted}"
             )
         })
     }
 
-    /// The certificate by its names and its end.
+    /// Describes the certificate by its names and expiry.
     fn described(&self) -> String {
         let names: Vec<_> = self.names.iter().map(String::as_str).collect();
         let names = match names.is_empty() {
@@ -142,7 +142,7 @@ fn some(names: &[&str]) -> String {
     }
 }
 
-/// In the unit that a person would take.
+/// Formats a duration in the largest suitable unit.
 fn lasting(seconds: i64) -> String {
     for (unit, size) in [("days", DAY), ("hours", 3600), ("minutes", 60)] {
         if seconds >= 2 * size {

@@ -1,5 +1,5 @@
-//! Whether certificates will do, now and for a while. Members ask it of their files, the operator of the Secret before it
-//! restarts anybody: one judgement, a function of the files, the names by which members are called, and a clock.
+//! Certificate validation, as a pure function of the PEM files, the members' DNS names and the time. Members run it on their
+//! files, and the operator runs it on the Secret before it restarts any member.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod credentials;

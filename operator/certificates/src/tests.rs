@@ -1,3 +1,5 @@
+//! Tests of certificate validation.
+
 use jiff::Timestamp;
 use quorate_wire::{CertificateFault, CertificateNames};
 use rcgen::{
@@ -89,13 +91,13 @@ fn the_end_is_told_well_before() {
     expect(
         judged(&good, "2026-12-20"),
         false,
-        &["runs out in 12 days", "without a restart"],
+        &["expires in 12 days", "without a restart"],
     );
-    expect(judged(&good, "2027-01-04"), true, &["ran out 3 days ago"]);
+    expect(judged(&good, "2027-01-04"), true, &["expired 3 days ago"]);
     expect(
         judged(&good, "2025-12-01"),
         true,
-        &["is not valid yet, but in 31 days"],
+        &["it becomes valid in 31 days"],
     );
 }
 

@@ -1,4 +1,4 @@
-//! The calls.
+//! HTTP client for the members' admin and health listeners.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use crate::error::chain;
 use crate::{ClientCertificate, Error, Resolver, TlsError};
 
-/// No document of a member comes near this; whatever is larger is not read on.
+/// Maximum response size, far above any valid response.
 const MAX_BODY_BYTES: usize = 4 << 20;
 
 /// How long a call may take.
@@ -106,10 +106,10 @@ impl Client {
         .await
     }
 
-    /// `POST /admin/{path}`: whatever the request asks for. Returns what the member answers.
+    /// Sends `POST /admin/{path}` and returns the response body.
     ///
     /// # Errors
-    /// See [`Error`]; what a member refuses a request for stands with the request.
+    /// See [`Error`]. Each request type documents when it is refused.
     pub async fn ask(&self, admin: &str, request: &MemberRequest) -> Result<Value, Error> {
         let url = format!("{}://{admin}/admin/{}", self.admin_scheme, request.path);
         let timeout = self.timeouts.change;
@@ -117,8 +117,7 @@ impl Client {
             .await
     }
 
-    /// What each of these members shows Prometheus on its health listener, given with a name. Those that do not answer are left
-    /// out.
+    /// Scrapes `/metrics` from each `(name, health address)`. Members that do not respond are omitted.
     pub async fn metrics(&self, members: Vec<(String, String)>) -> BTreeMap<String, String> {
         let mut asked = JoinSet::new();
         for (name, health) in members {

@@ -1,4 +1,4 @@
-//! Why a call to a member failed, and what to do about it.
+//! Errors of calls to members.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use quorate_wire::Problem;
 
 /// Why a call to a member failed.
 ///
-/// Only [`Error::Refused`] says that nothing was done. After every other error of a change its outcome is unknown:
-/// observe the member again before deciding anew.
+/// Only [`Error::Refused`] guarantees that nothing changed. After any other error the outcome is unknown: observe the member
+/// again before the next decision.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The member answered with problem details: it understood, and did not do it.
@@ -20,7 +20,7 @@ pub enum Error {
     },
     /// No connection, or it broke.
     #[error(
-        "cannot reach {url}: {reason}; see whether the member runs and its listener's address is right"
+        "cannot reach {url}: {reason}; check that the member is running and the address is correct"
     )]
     Unreachable {
         /// What was called.
@@ -28,8 +28,8 @@ pub enum Error {
         /// The innermost causes, outermost first.
         reason: String,
     },
-    /// No whole answer in time.
-    #[error("{url} gave no answer within {} ms; the member is stopped, wedged or cut off", after.as_millis())]
+    /// No complete response arrived in time.
+    #[error("{url} did not respond within {} ms; the member is stopped, hung or partitioned", after.as_millis())]
     TimedOut {
         /// What was called.
         url: String,
@@ -38,7 +38,7 @@ pub enum Error {
     },
     /// An answer that is neither the expected document nor problem details.
     #[error(
-        "{url} answered {status} with something that is no Quorate document: {reason}; is another program there?"
+        "{url} returned {status} with an unexpected body: {reason}; check whether another program uses the port"
     )]
     Foreign {
         /// What was called.
@@ -49,7 +49,7 @@ pub enum Error {
         reason: String,
     },
     /// The parts do not make a URL.
-    #[error("`{0}` is no HTTP URL; give the listener as HOST:PORT")]
+    #[error("`{0}` is not an HTTP URL; give the listener as HOST:PORT")]
     BadUrl(String),
 }
 

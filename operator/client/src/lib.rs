@@ -1,7 +1,7 @@
-//! The members' admin and health listeners, as both hosts call them.
+//! HTTP clients for the members' admin and health listeners and for Prometheus, used by both hosts.
 //!
-//! A [`Client`] speaks HTTP to any member by the DNS name that its peers use. How a name becomes an address is the
-//! host's affair ([`Resolver`]): DNS in a cluster, a table of loopback addresses on one machine.
+//! A [`Client`] addresses a member by the DNS name that its peers use. The host supplies the [`Resolver`]: DNS on Kubernetes, a
+//! table of loopback addresses on one machine.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod answers;

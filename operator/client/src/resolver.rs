@@ -1,4 +1,4 @@
-//! Names to addresses: DNS, or a table that the host keeps.
+//! Name resolution: DNS, or the host's lookup table.
 
 use std::fmt;
 use std::future::Future;
@@ -13,8 +13,7 @@ use hyper_util::client::legacy::connect::dns::Name;
 /// A table of names that a host keeps: `None` for one that it does not have.
 pub type Lookup = dyn Fn(&str) -> Option<IpAddr> + Send + Sync;
 
-/// How a member's DNS name becomes an address. It is asked at every new connection and nothing is remembered, so a
-/// pod that moved is found.
+/// Resolves a member's DNS name. Nothing is cached between connections, so a rescheduled pod is found.
 #[derive(Clone)]
 pub enum Resolver {
     /// The system's resolver.

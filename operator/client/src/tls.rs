@@ -1,4 +1,4 @@
-//! The certificate by which the operator is known to the members, and the authority by which it knows them.
+//! The operator's client certificate for mutual TLS with members.
 
 use std::sync::Arc;
 
@@ -16,14 +16,14 @@ pub struct ClientCertificate {
     pub certificate: Vec<u8>,
     /// The leaf's private key.
     pub key: Vec<u8>,
-    /// Whoever signed the members' certificates.
+    /// The CA that signed the members' certificates.
     pub authority: Vec<u8>,
 }
 
-/// What is wrong with an [`ClientCertificate`].
+/// Why a [`ClientCertificate`] is unusable.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// Its parts are none of their sort, or do not fit together.
+    /// A file is invalid, or the key does not match the certificate.
     #[error(transparent)]
     Useless(#[from] Fault),
     /// rustls refused it.
@@ -53,7 +53,7 @@ impl ClientCertificate {
         }
     }
 
-    /// What is wrong with it for members that are called so: they use the same Secret.
+    /// Validates the certificate for these member names. Members use the same Secret.
     pub fn fault(
         &self,
         secret: &str,
@@ -67,10 +67,10 @@ impl ClientCertificate {
         })
     }
 
-    /// A rustls configuration that shows this certificate and trusts only this authority.
+    /// A rustls configuration that presents this certificate and trusts only this CA.
     ///
     /// # Errors
-    /// When a part is no PEM of its sort, or key and certificate do not belong together.
+    /// If a file is invalid, or the key does not match the certificate.
     pub fn client_config(&self) -> Result<ClientConfig, TlsError> {
         let credentials = Credentials::read(self.pem())?;
         let provider = rustls::crypto::ring::default_provider();

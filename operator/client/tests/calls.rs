@@ -1,4 +1,4 @@
-//! The client against a listener that plays one answer.
+//! Tests of the client against a listener that sends one canned response.
 #![allow(clippy::unwrap_used)]
 
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,26 +1,26 @@
-//! What the certificate of a member must say, and what is wrong with one.
+//! The DNS names that a member's certificate needs, and validation results.
 
-/// By which names members are called.
+/// The DNS names under which members are reached.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CertificateNames {
-    /// Those by which peers and the operator call members: each must be in the certificate.
+    /// Names that peers and the operator use. The certificate must cover all of them.
     pub members: Vec<String>,
-    /// Those by which clients may call. Any of them does, and any other name that is no member's: clients may have one of
-    /// their own.
+    /// Names that clients may use. Any one suffices, as does any other name that is not a member's, because clients may use a
+    /// custom domain.
     pub clients: Vec<String>,
 }
 
-/// What is wrong with certificates.
+/// A certificate error or warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFault {
-    /// In words: whose they are, what is missing, and until when they are valid.
+    /// Names the certificate, the problem and the expiry date.
     pub message: String,
-    /// Whether a member that starts with them would be of no use.
+    /// Whether a member cannot work with these certificates.
     pub useless: bool,
 }
 
 impl CertificateFault {
-    /// Of certificates with which no member can start.
+    /// An error that would keep members from starting.
     pub fn useless(message: impl ToString) -> Self {
         Self {
             message: message.to_string(),

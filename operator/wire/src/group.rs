@@ -1,4 +1,4 @@
-//! The consensus groups that a member takes part in: its section of `GET /status`.
+//! The Raft group section of a member's `GET /status`.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::SummaryPair;
 pub struct GroupStatus {
     /// The group's number inside the cluster.
     pub group: u64,
-    /// This member's part in it.
+    /// This member's role.
     pub role: Role,
     /// The current term.
     pub term: u64,
@@ -36,7 +36,7 @@ pub struct GroupStatus {
     pub configuration: ConfigurationStatus,
 }
 
-/// That of a group that was never raised.
+/// The feature level of a group that was never upgraded.
 fn first_level() -> u32 {
     1
 }
@@ -46,7 +46,7 @@ fn is_first_level(level: &u32) -> bool {
 }
 
 impl GroupStatus {
-    /// What people are shown of a member that takes part in this group alone.
+    /// The summary shown for a member that belongs to only this group.
     pub fn summary(&self) -> Vec<SummaryPair> {
         vec![
             SummaryPair::steady("role", format!("{:?}", self.role)),
@@ -57,12 +57,12 @@ impl GroupStatus {
     }
 }
 
-/// This member's part in a group.
+/// A member's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
     /// Takes entries from the leader and votes.
     Follower,
-    /// Asks whether it could win, without disturbing a working leader (thesis, section 9.6).
+    /// Runs a pre-vote, which does not disturb a working leader (Raft thesis, section 9.6).
     PreCandidate,
     /// Asks for votes.
     Candidate,
@@ -82,7 +82,7 @@ pub struct ConfigurationStatus {
     pub committed: bool,
     /// True in a joint configuration: both halves must agree.
     pub joint: bool,
-    /// Everyone in it, by identity.
+    /// All members, by identity.
     pub members: Vec<ConfiguredMember>,
 }
 
@@ -96,7 +96,7 @@ pub struct ConfiguredMember {
     pub name: String,
     /// Where its peer listener is: a DNS name and a port.
     pub address: String,
-    /// Its part in the configuration.
+    /// Whether it votes.
     pub part: Part,
     /// The highest index it is known to hold; only the leader knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,7 +106,7 @@ pub struct ConfiguredMember {
     pub caught_up: Option<bool>,
 }
 
-/// A member's part in a configuration.
+/// A member's voting status in a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Part {
     /// Votes, in the only or in both halves.

@@ -1,4 +1,4 @@
-//! The numbers that every kind whose members form groups can be given: a kind's own table takes them in.
+//! Numeric settings shared by all kinds that run Raft groups. Each kind's table includes them.
 
 use crate::{Least, Limit, Relation, Unit};
 
@@ -6,8 +6,7 @@ const MIB: i64 = 1 << 20;
 const MINUTE_MS: i64 = 60_000;
 const ANY: i64 = i64::MAX;
 
-/// How long a follower bears to be without a leader. Beyond these an election never settles, or takes longer than anyone
-/// waits.
+/// The election timeout. Outside these bounds elections never settle or take too long.
 pub const ELECTION_TIMEOUT_MS: Limit = Limit {
     field: "timing.electionTimeoutMs",
     default: 1000,
@@ -16,7 +15,7 @@ pub const ELECTION_TIMEOUT_MS: Limit = Limit {
     unit: Unit::Milliseconds,
 };
 
-/// How often a leader says that it is there.
+/// The leader's heartbeat interval.
 pub const HEARTBEAT_INTERVAL_MS: Limit = Limit {
     field: "timing.heartbeatIntervalMs",
     default: 100,
@@ -25,7 +24,7 @@ pub const HEARTBEAT_INTERVAL_MS: Limit = Limit {
     unit: Unit::Milliseconds,
 };
 
-/// After how many entries the log is cut: at least this seldom, or members do nothing but take snapshots.
+/// Number of entries that triggers log compaction. Below the minimum, members would snapshot constantly.
 pub const COMPACT_AFTER_ENTRIES: Limit = Limit {
     field: "snapshots.compactAfterEntries",
     default: 10_000,
@@ -34,7 +33,7 @@ pub const COMPACT_AFTER_ENTRIES: Limit = Limit {
     unit: Unit::Things,
 };
 
-/// After how many bytes the log is cut.
+/// Log size that triggers compaction.
 pub const COMPACT_AFTER_BYTES: Limit = Limit {
     field: "snapshots.compactAfterBytes",
     default: 64 * MIB,
@@ -43,7 +42,7 @@ pub const COMPACT_AFTER_BYTES: Limit = Limit {
     unit: Unit::Bytes,
 };
 
-/// How many entries stay when it is.
+/// Number of entries kept after compaction.
 pub const KEEP_ENTRIES: Limit = Limit {
     field: "snapshots.keepEntries",
     default: 5_000,
@@ -52,7 +51,7 @@ pub const KEEP_ENTRIES: Limit = Limit {
     unit: Unit::Things,
 };
 
-/// The bytes of writes that wait.
+/// Maximum bytes of pending writes.
 pub const MAX_PENDING_BYTES: Limit = Limit {
     field: "limits.maxPendingBytes",
     default: 64 * MIB,
@@ -61,7 +60,7 @@ pub const MAX_PENDING_BYTES: Limit = Limit {
     unit: Unit::Bytes,
 };
 
-/// The requests that wait.
+/// Maximum number of pending requests.
 pub const MAX_PENDING_REQUESTS: Limit = Limit {
     field: "limits.maxPendingRequests",
     default: 10_000,
@@ -121,13 +120,13 @@ pub const ELECTION_OUTLASTS_HEARTBEATS: Relation = Relation {
     larger: ELECTION_TIMEOUT_MS,
     least: Least::Times(5),
     smaller: HEARTBEAT_INTERVAL_MS,
-    why: "one that is lost or late must start no election",
+    why: "one lost or late heartbeat must not start an election",
 };
 
-/// What is kept is part of what made the log too long.
+/// Kept entries count towards the compaction threshold.
 pub const MORE_IS_COMPACTED_THAN_KEPT: Relation = Relation {
     larger: COMPACT_AFTER_ENTRIES,
     least: Least::More,
     smaller: KEEP_ENTRIES,
-    why: "a log cannot be cut to more than it holds",
+    why: "compaction cannot keep more entries than the log holds",
 };

@@ -1,5 +1,5 @@
-//! The documents that members serve and everyone reads: status and membership; the limits that they know, and the names that
-//! their certificates need.
+//! The JSON documents that members serve (status and membership), their numeric limits, and the names that their certificates
+//! need.
 //!
 //! They are a public, versioned schema: fields are only added, and a reader ignores what it does not know.
 //! No Kubernetes type appears here, so that a workload can serve them without knowing what Kubernetes is.

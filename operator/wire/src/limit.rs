@@ -8,11 +8,11 @@ use std::ops::RangeInclusive;
 pub struct Limit {
     /// The field of the spec: a block and a name, as `limits.maxKeyBytes`.
     pub field: &'static str,
-    /// What holds where nothing is said.
+    /// The default value.
     pub default: i64,
-    /// The least that is taken; never negative.
+    /// The minimum; never negative.
     pub least: i64,
-    /// The most that is taken; `i64::MAX` where there is no bound.
+    /// The maximum; `i64::MAX` if unbounded.
     pub most: i64,
     /// What is counted.
     pub unit: Unit,
@@ -25,7 +25,7 @@ pub enum Unit {
     Bytes,
     /// Milliseconds.
     Milliseconds,
-    /// Things.
+    /// A plain count.
     Things,
 }
 
@@ -54,7 +54,7 @@ impl Limit {
         id
     }
 
-    /// What is taken, of numbers without a sign.
+    /// The allowed range, unsigned.
     pub const fn range(&self) -> RangeInclusive<u64> {
         let most = match self.most {
             i64::MAX => u64::MAX,
@@ -63,7 +63,7 @@ impl Limit {
         RangeInclusive::new(self.least.unsigned_abs(), most)
     }
 
-    /// What is taken, as the end of a sentence that begins with the field: `must be 1 to 32768 (32 KiB)`.
+    /// The allowed range as text that follows the field name: `must be 1 to 32768 (32 KiB)`.
     pub fn demand(&self) -> String {
         let least = self.unit.amount(self.least);
         match self.most {
@@ -74,7 +74,7 @@ impl Limit {
 }
 
 impl Unit {
-    /// A number, and in brackets what people call it.
+    /// Formats a number, followed by its human-readable form in parentheses.
     pub fn amount(self, number: i64) -> String {
         let names: &[(i64, &str)] = match self {
             Self::Bytes => &[(1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")],

@@ -8,7 +8,7 @@ use crate::{GroupStatus, LackingShare, SummaryPair};
 /// The version of [`MemberStatus`] that this code writes.
 pub const STATUS_VERSION: &str = "quorate.dev/member-status/v1";
 
-/// What a member says of itself.
+/// The status that a member reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
@@ -31,7 +31,8 @@ pub struct MemberStatus {
     /// Why, when `state` is not [`MemberState::Running`]; what to do next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Whether a damaged member's data can make way for a new identity on the same disk, by `POST /admin/set-aside`.
+    /// Whether `POST /admin/set-aside` can quarantine a damaged member's data, so that it rejoins with a new identity on the same
+    /// disk.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub can_set_aside: bool,
     /// Whether it can serve: `/readyz` answers the same.
@@ -44,22 +45,22 @@ pub struct MemberStatus {
     /// What a restart of this member would interrupt now. Empty: it may be restarted as far as it knows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restart_blockers: Vec<RestartBlocker>,
-    /// Where many lead: what it lacks of its share.
+    /// In kinds with many leaders: the leadership that this member should have but lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lacking_share: Option<LackingShare>,
-    /// What people are shown of it, in the kind's own words, the most telling first.
+    /// Kind-specific values to show to users, most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub summary: Vec<SummaryPair>,
     /// The groups that the member takes part in, by number: the first [`MAX_LISTED_GROUPS`] of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupStatus>,
-    /// What only this kind of member has to say, as its folder here defines it.
+    /// Kind-specific status, defined in the kind's module of this crate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own: Option<Value>,
 }
 
-/// How many groups a [`MemberStatus`] holds at most: whoever decides on a group reads the first ones, and a document of
-/// thousands would be built and read several times a second.
+/// Maximum number of groups in a [`MemberStatus`]. The operator needs only the first ones, and the document is built and read
+/// several times per second.
 pub const MAX_LISTED_GROUPS: usize = 16;
 
 /// What a member is able to do.
@@ -71,8 +72,7 @@ pub enum MemberState {
     Running,
     /// Its log, vote or state failed verification: it neither votes, acknowledges nor leads, and must be replaced.
     Damaged,
-    /// Its identity was removed from the group, or its damaged data made way: the next start sets aside what is on its
-    /// disk.
+    /// It was removed from the group, or told to quarantine its damaged data. The next start quarantines the data on its disk.
     Removed,
 }
 
@@ -82,7 +82,7 @@ pub enum MemberState {
 pub struct MemberProblem {
     /// A stable name, as [`DISK_FULL`].
     pub code: String,
-    /// The same in words, and what to do.
+    /// The cause and the next step, for users.
     pub message: String,
 }
 
@@ -90,18 +90,18 @@ pub struct MemberProblem {
 /// reserve.
 pub const DISK_FULL: &str = "DiskFull";
 
-/// The [`MemberProblem::code`] of a member whose disk has taken nothing for seconds although work waits. Where the others
-/// go on without it, it is not ready.
+/// The [`MemberProblem::code`] of a member whose disk has completed no pending write for seconds. The member is not ready if the
+/// others can continue without it.
 pub const DISK_STALLED: &str = "DiskStalled";
 
 /// The [`MemberProblem::code`] of a member whose writes take many times as long as its peers'.
 pub const DISK_SLOW: &str = "DiskSlow";
 
-/// The [`MemberProblem::code`] of a member that serves, but whose certificates will fail it: changed ones cannot be used, so
-/// that it goes on with the old ones and would not start again, or they run out soon.
+/// The [`MemberProblem::code`] of a serving member whose certificates expire soon or failed to reload. After a failed reload it
+/// keeps the old ones, but could not restart.
 pub const BAD_CERTIFICATES: &str = "BadCertificates";
 
-/// The [`MemberProblem::code`] of a member whose certificates ran out: nobody who verifies them talks to it any more.
+/// The [`MemberProblem::code`] of a member whose certificates have expired, so that peers and clients reject it.
 pub const EXPIRED_CERTIFICATES: &str = "ExpiredCertificates";
 
 /// One reason not to restart a member now.
@@ -110,10 +110,10 @@ pub const EXPIRED_CERTIFICATES: &str = "ExpiredCertificates";
 pub struct RestartBlocker {
     /// A stable name, as `Leader`, `CatchingUp`, `SendingSnapshot`, `JointConfiguration`.
     pub code: String,
-    /// The same in words.
+    /// Human-readable description.
     pub message: String,
-    /// Nobody else has what this member has, or the others do not do without it. So it is not restarted to take an upgrade back either,
-    /// where it may else finish what it is at for a minute.
+    /// Whether the member has the only copy of some data, or the others cannot continue without it. Such a blocker also holds
+    /// during a rollback; other blockers delay a rollback by at most a minute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_needed: bool,
 }

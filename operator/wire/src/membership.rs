@@ -1,5 +1,5 @@
-//! What is asked of a group by way of a member's admin listener. Every answer to one is a
-//! [`crate::ConfigurationStatus`], or problem details (RFC 9457).
+//! Raft membership requests to a member's admin listener. The response is a [`crate::ConfigurationStatus`] or problem details
+//! (RFC 9457).
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use crate::MemberRequest;
 pub struct Bootstrap {
     /// The group to make.
     pub group: u64,
-    /// The identity that must be on the disk: another disk has come into its place otherwise (409).
+    /// The expected disk identity (409 if the disk was replaced).
     pub incarnation: String,
 }
 
@@ -40,8 +40,8 @@ pub struct ChangeMember {
     pub configuration_index: u64,
 }
 
-/// `POST /admin/leader`: hands leadership over within an election timeout. 503: it was not, and will not be; 504: the
-/// successor was told to stand, and may yet win.
+/// `POST /admin/leader`: transfers leadership within an election timeout. 503: the transfer failed. 504: the target was told to
+/// campaign and may still win.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TransferLeader {
@@ -50,8 +50,8 @@ pub struct TransferLeader {
     pub to: Option<String>,
 }
 
-/// `POST /admin/feature-level`: from now on the group may use what builds of this level know, and no build that knows less can run on
-/// its data. Idempotent; refused (409) above what the leader's build knows.
+/// `POST /admin/feature-level`: enables the features of this level. Builds with a lower level can no longer run on the group's
+/// data. Idempotent; 409 above the level of the leader's build.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RaiseLevel {
@@ -59,9 +59,8 @@ pub struct RaiseLevel {
     pub level: u32,
 }
 
-/// `POST /admin/set-aside`, to a damaged member itself: its data makes way. The next start sets it aside in a folder of
-/// its own and draws another identity. Idempotent; 409 when the member is sound, when another identity is on its disk, or
-/// when its disk has too little room for what comes next.
+/// `POST /admin/set-aside`, sent to a damaged member: its next start moves the data to a quarantine directory and generates a new
+/// identity. Idempotent; 409 if the member is healthy, has another identity, or lacks the disk space to rejoin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SetAside {
@@ -69,7 +68,7 @@ pub struct SetAside {
     pub incarnation: String,
 }
 
-/// A request that concerns a group, with what its path says.
+/// A group request with its path parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupRequest {
     /// `POST /admin/bootstrap`.
@@ -110,7 +109,7 @@ impl GroupRequest {
         "RaiseLevel",
     ];
 
-    /// The request that a path and a body say, as a stand-in for a member reads it; none for one that is no group's.
+    /// Parses a request from its path and body, for fake members. `None` if it is not a group request.
     pub fn read(path: &str, body: &Value) -> Option<Self> {
         fn of<T: DeserializeOwned>(body: &Value) -> Option<T> {
             serde_json::from_value(body.clone()).ok()

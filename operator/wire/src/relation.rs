@@ -1,4 +1,4 @@
-//! What two limits must be to each other, stated once as they are.
+//! Constraints between two limits, defined once for the CRD and the members.
 
 use crate::Limit;
 
@@ -9,23 +9,23 @@ pub struct Relation {
     pub larger: Limit,
     /// How much larger.
     pub least: Least,
-    /// What it is held against.
+    /// The limit that it is compared with.
     pub smaller: Limit,
-    /// What would come of the contrary, as the end of a sentence.
+    /// The reason, appended to the error message.
     pub why: &'static str,
 }
 
 /// How much larger a limit is than another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Least {
-    /// So many times as large, or more.
+    /// At least this many times as large.
     Times(u32),
-    /// Not equal.
+    /// Strictly greater.
     More,
 }
 
 impl Relation {
-    /// Whether two numbers are so.
+    /// Whether two values satisfy the constraint.
     pub fn holds(&self, larger: u64, smaller: u64) -> bool {
         match self.least {
             Least::Times(times) => larger >= smaller.saturating_mul(times.into()),
@@ -43,7 +43,7 @@ impl Relation {
         }
     }
 
-    /// What is asked, as the end of a sentence that begins with the larger one: `must be at least maxValueBytes: ...`.
+    /// The constraint as text that follows the larger field's name: `must be at least maxValueBytes: ...`.
     pub fn demand(&self) -> String {
         let (smaller, why) = (self.smaller.key(), self.why);
         match self.least {

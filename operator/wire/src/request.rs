@@ -1,9 +1,9 @@
-//! A request to a member's admin listener, whatever it asks for, and how one is refused.
+//! Generic admin requests, and the problem details of a refusal.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// `POST /admin/{path}` with a JSON body. What can be asked is a group's ([`crate::GroupRequest`]) or a kind's own.
+/// `POST /admin/{path}` with a JSON body: a [`crate::GroupRequest`] or a kind-specific request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MemberRequest {
     /// A stable name, for events, metric labels and counters.

@@ -1,29 +1,29 @@
-//! Where many lead, each a part of the data, a member that restarts comes back as the leader of nothing, and nobody asks it anything.
-//! Before its revision is analysed it gets its share.
+//! Leadership rebalancing in kinds with many leaders. A restarted member leads nothing and gets no requests, so it must regain
+//! its share of leadership before canary analysis.
 
 use serde::{Deserialize, Serialize};
 
 use crate::MemberRequest;
 
-/// What a member would lead if it had its share, and does not.
+/// Leadership that a member should have but lacks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LackingShare {
-    /// In words, as `it is not the primary of shard 2`.
+    /// Description, such as `it is not the primary of shard 2`.
     pub message: String,
-    /// The member that has it until it is asked to [`GiveWay`]; none where it comes by itself.
+    /// The member that holds it until it gets a [`FailoverRequest`]; `None` if leadership returns automatically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_by: Option<String>,
 }
 
-/// `POST /admin/give-way`: the member hands what it leads to the highest ordinal that can take it, which upgrades reach first.
-/// Answered at once; what comes of it is seen in `/status`.
+/// `POST /admin/give-way`: the member transfers its leadership to the highest eligible ordinal, which upgrades reach first. It
+/// responds at once; `/status` shows the result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GiveWay {}
 
 impl GiveWay {
-    /// As events and metrics name it.
+    /// The request's name in events and metrics.
     pub const NAME: &'static str = "GiveWay";
 }
 

@@ -1,22 +1,22 @@
-//! What people are shown of a member.
+//! The member summary shown to users.
 
 use serde::{Deserialize, Serialize};
 
-/// A figure or a word that tells a person how a member is.
+/// One named value of a member's summary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SummaryPair {
-    /// As a table's heading, `term`.
+    /// The column heading, such as `term`.
     pub name: String,
-    /// As it is shown.
+    /// The formatted value.
     pub value: String,
-    /// Whether it moves all the time: a change of it alone is no news.
+    /// Whether it changes constantly, so that a change alone is not worth reporting.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub moves: bool,
 }
 
 impl SummaryPair {
-    /// What seldom changes.
+    /// A value that rarely changes.
     pub fn steady(name: &str, value: impl ToString) -> Self {
         Self {
             name: name.to_owned(),
@@ -25,7 +25,7 @@ impl SummaryPair {
         }
     }
 
-    /// What moves all the time.
+    /// A value that changes constantly.
     pub fn moving(name: &str, value: impl ToString) -> Self {
         Self {
             moves: true,

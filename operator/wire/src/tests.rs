@@ -1,4 +1,4 @@
-//! The documents are read by other versions than wrote them: what they look like is pinned here.
+//! Pins the JSON format, because other versions read these documents.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -138,7 +138,7 @@ fn a_status_looks_as_it_always_did() {
 }
 
 proptest! {
-    /// What can still be read of a damaged status is one: it is written and read the same.
+    /// A corrupted status that still parses must round-trip.
     #[test]
     fn no_bytes_make_it_panic(damage in prop::collection::vec((any::<Index>(), b' '..=b'~'), 1..4)) {
         let mut text = written().to_string().into_bytes();
@@ -183,13 +183,13 @@ fn what_an_earlier_version_does_not_say_has_a_default() {
     assert_eq!(
         serde_json::to_value(&read).unwrap(),
         earlier,
-        "what there is not is not written either"
+        "absent fields are not serialized"
     );
     without(&mut earlier, "incarnation");
     let error = serde_json::from_value::<MemberStatus>(earlier).unwrap_err();
     assert!(
         error.to_string().contains("incarnation"),
-        "nobody may guess an identity: {error}"
+        "the identity has no default: {error}"
     );
 }
 

@@ -1,4 +1,4 @@
-//! What a user asks for.
+//! The spec and its validation rules.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::{CustomResource, KubeSchema};
@@ -12,46 +12,47 @@ use crate::{
     RolloutSpec, Service, Slo, Storage, Tls,
 };
 
-/// As many as anybody shards by hand.
+/// Bounds of `shards`.
 pub const SHARDS: Rule = (
     "self >= 1 && self <= 100",
-    "shards must be 1 to 100: each is a member of its own",
+    "shards must be 1 to 100: each shard needs its own member",
 );
 
-/// Each has all keys of its shard.
+/// Bounds of `replicas`.
 pub const REPLICAS: Rule = (
     "self >= 0 && self <= 5",
-    "replicas must be 0 to 5: each holds all keys of its shard once more",
+    "replicas must be 0 to 5: each holds a full copy of its shard",
 );
 
-/// A majority decides who takes over: of two there is none without both.
+/// Failover needs a majority, and two members have none once either fails.
 pub const A_MAJORITY_DECIDES: Rule = (
     "self.mode != 'Cluster' || self.shards * (1 + self.replicas) >= 3",
-    "shards times (1 + replicas) must be at least 3 in mode Cluster: a majority of the first three decides who takes over",
+    "shards times (1 + replicas) must be at least 3 in mode Cluster: failover needs a majority of the first three members",
 );
 
-/// Nobody would acknowledge.
+/// Replica acknowledgement needs a replica.
 pub const WHO_ACKNOWLEDGES: Rule = (
     "self.replication.acknowledge != 'Replica' || self.replicas > 0",
     "replication.acknowledge can be Replica only with replicas: raise replicas, or let the primary acknowledge",
 );
 
-/// Who asks for replicas must not believe that there are some.
+/// Rejects replication settings that mode `Standalone` would silently ignore.
 pub const REPLICAS_ARE_OF_A_CLUSTER: Rule = (
     "self.mode == 'Cluster' || self.replicas <= 1 && self.replication.acknowledge == 'Primary'",
-    "replicas and replication are for mode Cluster: set mode to Cluster, or leave them out",
+    "replicas and replication are for mode Cluster: set mode to Cluster, or omit them",
 );
 
-/// The members of the one know nothing of each other.
+/// Standalone members do not know each other, so they cannot become a cluster.
 pub const MODE_IS_FIXED: Rule = (
     "self.mode == oldSelf.mode",
-    "mode cannot change on a living cache: make a new one, and fill it",
+    "mode cannot change on an existing cache: create a new cache and fill it",
 );
 
-/// Members with and without certificates do not speak to one another.
+/// Members with TLS cannot connect to members without it.
 pub const TLS_STAYS: Rule = (
     "self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on a living cache in mode Cluster: make a new one, and fill it (tls.secretName may change)",
+    "tls cannot be switched on or off on an existing cache in mode Cluster: create a new cache and fill it (tls.secretName \
+     may change)",
 );
 
 /// Separate from the minimum, so that a wrong unit is not reported as too little memory.
@@ -60,32 +61,33 @@ pub const MEMORY_IS_A_QUANTITY: Rule = (
     "memory must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 1Gi, not 1gb or 1GB",
 );
 
-/// The engine's own tables need some.
+/// Minimum memory, which leaves room for the engine's tables.
 pub const MEMORY_SUFFICES: Rule = (
     "!isQuantity(self) || quantity(self).compareTo(quantity('32Mi')) >= 0",
-    "memory must be a quantity of at least 32Mi, as 1Gi or 512Mi (512m is half a byte): tables and connections use part of it",
+    "memory must be a quantity of at least 32Mi, such as 1Gi or 512Mi (512m is half a byte): tables and connections use \
+     part of it",
 );
 
-/// Of a key that nobody asks for none is hot.
+/// Lower bound of the hot key threshold.
 pub const HOT_KEY_REQUESTS: Rule = (
     "self >= 1",
-    "hotKeyRequests must be at least 1: so many requests a second for one key",
+    "hotKeyRequests must be at least 1: it is the requests per second that make a key hot",
 );
 
-/// A key lives for half of its time at least.
+/// A key lives for at least half of its TTL.
 pub const TTL_JITTER: Rule = (
     "self >= 0 && self <= 50",
-    "ttlJitterPercent must be 0 to 50: by so much of its time a key may expire sooner",
+    "ttlJitterPercent must be 0 to 50: it is the most by which a TTL is shortened",
 );
 
-/// Else one value would push out all others.
+/// Keeps one large value from evicting all others.
 pub const VALUES_FIT: Rule = (
     "!isQuantity(self.memory) || quantity(self.memory).compareTo(quantity('32Mi')) < 0 \
      || quantity(self.memory).asApproximateFloat() >= 4.0 * double(self.limits.maxValueBytes)",
-    "memory must hold 4 values of limits.maxValueBytes, or one would push out all others: raise the one or lower the other",
+    "memory must hold 4 values of limits.maxValueBytes, or one value could evict all others: raise memory or lower the limit",
 );
 
-/// As members count them.
+/// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name == 'command')",
     "slo.classes must be command: members count reads and writes as one",
@@ -97,7 +99,7 @@ pub const SLO_CLASSES: Rule = (
     group = "quorate.dev",
     version = "v1alpha1",
     kind = "Cache",
-    doc = "An in-memory cache that speaks Redis' protocol and never takes more memory than it is given.",
+    doc = "An in-memory cache that speaks the Redis protocol and stays within its memory limit.",
     namespaced,
     status = "crate::CacheStatus",
     derive = "PartialEq",
@@ -130,155 +132,153 @@ pub const SLO_CLASSES: Rule = (
     validation = TLS_STAYS
 )]
 pub struct CacheSpec {
-    /// How its members work together.
+    /// Whether members run independently or as a Redis Cluster.
     #[serde(default)]
     pub mode: CacheMode,
-    /// How many parts the keys are shared out to. In mode `Standalone` each is a cache by itself: with more than one, clients
-    /// that share the keys out among them (a proxy, a ring) name the pods, and the Service for clients is of no use to them. In
-    /// mode `Cluster` keys move when this changes, and are served meanwhile.
+    /// Number of shards. In mode `Standalone` each shard is an independent cache: with more than one, clients that shard keys
+    /// themselves (a proxy, a hash ring) address the pods directly and cannot use the client Service. In mode `Cluster` a change
+    /// migrates slots online.
     #[serde(default = "default_shards")]
     #[x_kube(validation = SHARDS)]
     pub shards: i32,
-    /// How many members hold the keys of a shard beside its primary, in mode `Cluster`: one of them takes over when that is
-    /// gone.
+    /// Number of replicas per shard, in addition to the primary, in mode `Cluster`. One is promoted when the primary fails.
     #[serde(default = "default_replicas")]
     #[x_kube(validation = REPLICAS)]
     pub replicas: i32,
-    /// When a write counts, in mode `Cluster`.
+    /// When a write is acknowledged, in mode `Cluster`.
     #[serde(default)]
     pub replication: Replication,
     /// The volume of each member in mode `Cluster`. It holds the slot map and no keys.
     /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
     #[serde(default = "default_storage")]
     pub storage: Storage,
-    /// What each member may take, with every overhead: beyond it keys go, by `eviction`. Its pod asks its node for an eighth
-    /// and 64Mi more, for the program itself.
+    /// Memory limit of each member, including all overhead. At the limit, keys are evicted according to `eviction`. The pod
+    /// requests an eighth more, plus 64Mi, for the process itself.
     #[serde(default = "default_memory")]
     #[schemars(schema_with = "crate::quantity::size_schema")]
     #[x_kube(validation = MEMORY_IS_A_QUANTITY, validation = MEMORY_SUFFICES)]
     pub memory: Quantity,
-    /// Which keys go when room is needed.
+    /// The eviction policy.
     #[serde(default)]
     pub eviction: Eviction,
-    /// By up to so many percent of its time to live a key expires sooner, by chance: what was written together is not missed
-    /// together. Not for caches that hold locks. A point in time (`EXAT`, `EXPIREAT`) is kept as it is.
+    /// Shortens each TTL by a random amount of up to this percentage, so that keys written together do not expire together. Do
+    /// not use it for caches that hold locks. Absolute expiry times (`EXAT`, `EXPIREAT`) are not changed.
     #[serde(default)]
     #[x_kube(validation = TTL_JITTER)]
     pub ttl_jitter_percent: i32,
-    /// From how many requests a second on a key counts as a hot one, in the metric `quorate_cache_hot_keys`. Members take a change
-    /// over while they run.
+    /// Requests per second from which a key counts as hot in the metric `quorate_cache_hot_keys`. A change needs no restart.
     #[serde(default = "default_hot_key_requests")]
     #[x_kube(validation = HOT_KEY_REQUESTS)]
     pub hot_key_requests: i32,
-    /// The image of the members; the operator's own when absent. Name one to decide yourself when to upgrade.
+    /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     #[x_kube(validation = IMAGE)]
     pub image: Option<String>,
-    /// The version that the image's binary reports. When it is given, an upgrade stops at the first member that reports
-    /// another: the image is not what its name says.
+    /// The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     #[x_kube(validation = VERSION)]
     pub version: Option<String>,
-    /// What each member asks of its node, and what it may not exceed. Memory is raised to what `memory` needs.
+    /// Resource requests and limits of each member. Memory is raised to what `memory` needs.
     #[serde(default)]
     pub resources: Resources,
-    /// What a member takes on at most.
+    /// Per-member limits.
     #[serde(default)]
     pub limits: CacheLimits,
-    /// A password that clients must give (`AUTH`). Without one anybody who reaches a member may use it.
+    /// The password that clients must send with `AUTH`. Without it, any client that can reach a member has full access.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
-    /// Certificates: with them clients speak TLS.
+    /// TLS certificates. If set, clients must use TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// How clients reach the cache.
+    /// The client Service.
     #[serde(default)]
     pub service: Service,
-    /// How the cache is watched.
+    /// Prometheus scrape settings.
     #[serde(default)]
     pub monitoring: Monitoring,
-    /// What clients may count on.
+    /// Service level objectives.
     #[serde(default)]
     #[x_kube(validation = SLO_CLASSES)]
     pub slo: Slo,
-    /// What the members log.
+    /// Log format and filter.
     #[serde(default)]
     pub logging: Logging,
-    /// How members come to another revision, and whether it is taken back. When absent they get it one after another.
+    /// Canary steps and rollback policy. If absent, members are updated one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutSpec>,
-    /// While true the operator changes nothing, and goes on reporting.
+    /// If true, the operator makes no changes but still updates the status.
     #[serde(default)]
     pub paused: bool,
-    /// Where and how the members' pods run.
+    /// Pod scheduling and lifecycle settings.
     #[serde(default)]
     pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for what `pods` does not reach. The member's container is `member`.
-    /// What carries identity, addresses or the security profile is refused, in the condition Degraded.
+    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_overrides: Option<PodOverrides>,
 }
 
-/// How members work together.
+/// The cache's topology.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum CacheMode {
-    /// Not at all.
+    /// Independent members.
     #[default]
     Standalone,
-    /// As a Redis Cluster: shards share the slots out, and a replica takes over when a primary is gone.
+    /// Redis Cluster: slots are distributed over shards, and a replica is promoted when its primary fails.
     Cluster,
 }
 
-/// When a write counts.
+/// Replication settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Replication {
-    /// Who has a write before its client hears of it.
+    /// Which members must have a write before it is acknowledged.
     pub acknowledge: Acknowledge,
 }
 
-/// Who has a write before its client hears of it.
+/// Which members must have a write before it is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Acknowledge {
-    /// The primary alone: what no replica had yet is lost with it.
+    /// The primary only. A failover loses the writes that were not yet replicated.
     #[default]
     Primary,
-    /// All replicas in sync too: no single failure loses it. Writes are refused while there is none.
+    /// The primary and all in-sync replicas, so no single failure loses a write. Writes are refused while no replica is in sync.
     Replica,
 }
 
-/// Which keys go when room is needed.
+/// The eviction policy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Eviction {
-    /// Those that were asked for once go first (S3-FIFO): a scan pushes out nothing that is in use.
+    /// S3-FIFO: keys that were accessed only once are evicted first, so a scan does not evict the working set.
     #[default]
     S3Fifo,
-    /// The one that was not asked for for the longest time.
+    /// Least recently used.
     Lru,
-    /// The one that is asked for least often, as of late.
+    /// Least frequently used, with decay.
     Lfu,
-    /// Between the two, by what the last misses were (ARC).
+    /// ARC: balances recency and frequency according to recent misses.
     Arc,
-    /// A queue that passes over what was asked for (SIEVE).
+    /// SIEVE: a FIFO queue that skips accessed keys.
     Sieve,
 }
 
-/// What a member takes on at most.
+/// Per-member limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = limit_rules)]
 pub struct CacheLimits {
-    /// The open client connections; those beyond are told so, and closed.
+    /// Maximum number of client connections. Further clients get an error and are disconnected.
     pub max_clients: i64,
     /// The longest key, in bytes.
     pub max_key_bytes: i64,
     /// The largest value, in bytes: a string, or a hash with all its fields.
     pub max_value_bytes: i64,
-    /// What a client may have sent of a command that is not complete, in bytes; beyond it the connection is closed.
+    /// Maximum size of an incomplete command, in bytes. A client that exceeds it is disconnected.
     pub max_request_bytes: i64,
-    /// What may wait to be taken by a client, in bytes; beyond it the connection is closed.
+    /// Maximum size of a client's output buffer, in bytes. A client that exceeds it is disconnected.
     pub max_output_bytes: i64,
 }
 
@@ -295,7 +295,7 @@ fn default_hot_key_requests() -> i32 {
 }
 
 fn default_storage() -> Storage {
-    // No key is on it: a cache that is made again begins anew, and must not find another's claims in its way.
+    // The volumes hold no keys, and a recreated cache must not be blocked by its predecessor's claims.
     let retention = Retention {
         when_deleted: RetentionPolicy::Delete,
         when_scaled: RetentionPolicy::Delete,
@@ -369,7 +369,7 @@ mod tests {
         assert_eq!(most(SHARDS) * (1 + most(REPLICAS)), limits::MOST_MEMBERS);
     }
 
-    /// A rule is a text, and cannot take the number from its row.
+    /// A CEL rule is a string constant, so it repeats the number from the limit table.
     #[test]
     fn the_least_memory_is_the_members_own() {
         let least = format!("'{}Mi'", limits::MEMORY_BYTES.least >> 20);

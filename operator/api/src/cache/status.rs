@@ -1,4 +1,4 @@
-//! What the operator reports.
+//! The status that the operator reports.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Formation, Status};
 
-/// What the operator reports of a Cache.
+/// Observed state of a Cache.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CacheStatus {
-    /// What every kind says.
+    /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
     /// How many shards have a pod. The scale subresource reports this as its current replicas.
@@ -19,10 +19,10 @@ pub struct CacheStatus {
     /// A label selector for one pod per shard, the primary in mode `Cluster`. The scale subresource reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_selector: Option<String>,
-    /// The group that keeps who holds what, in mode `Cluster`: written before it is formed, and never taken back.
+    /// The metadata Raft group, in mode `Cluster`. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Formation>,
-    /// Each member as it reports itself.
+    /// The status that each member reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub members: Vec<CacheMember>,
@@ -32,7 +32,7 @@ pub struct CacheStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CacheMember {
-    /// Its name (the pod's).
+    /// The pod name.
     pub name: String,
     /// `Primary` or `Replica` and its shard, in mode `Cluster`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -40,10 +40,10 @@ pub struct CacheMember {
     /// How many keys it holds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<i64>,
-    /// What it takes of its memory, in percent.
+    /// Memory used, as a percentage of `spec.memory`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_percent: Option<i64>,
-    /// How many of a hundred reads found their key since its process began.
+    /// Hit ratio since the process started, in percent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hit_percent: Option<i64>,
     /// The version of its binary.

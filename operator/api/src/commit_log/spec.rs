@@ -1,4 +1,4 @@
-//! What a user asks for.
+//! The spec and its validation rules.
 
 use kube::{CustomResource, KubeSchema};
 use quorate_wire::commit_log as limits;
@@ -10,38 +10,38 @@ use crate::{
     Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Storage, Tls,
 };
 
-/// Of two, both would be needed for every record.
+/// Two brokers are not allowed: every write would need both.
 pub const BROKERS: Rule = (
     "self == 1 || self >= 3 && self <= 100",
-    "brokers must be 1, or 3 to 100: of two, none could be away while anything is written",
+    "brokers must be 1, or 3 to 100: two brokers cannot accept writes while either is down",
 );
 
-/// What several agree on one by itself would not know.
+/// A single broker runs without the metadata group, so a cluster cannot shrink to one.
 pub const BROKERS_STAY: Rule = (
     "self.brokers > 1 || oldSelf.brokers == 1",
-    "brokers cannot become 1 again: three are the fewest that take over what others keep. Make a smaller commit log, and copy \
-     the topics",
+    "brokers cannot become 1 again: a cluster scales down to 3 at the least. Create a smaller commit log and copy the topics",
 );
 
 /// Brokers with and without certificates do not speak to one another.
 pub const TLS_STAYS: Rule = (
     "oldSelf.brokers == 1 || has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on a living commit log of several brokers: make a new one (tls.secretName may change)",
+    "tls cannot be switched on or off on an existing commit log with several brokers: create a new one (tls.secretName may \
+     change)",
 );
 
-/// As members count them.
+/// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name == 'produce')",
-    "slo.classes must be produce: those who consume mostly wait for records",
+    "slo.classes must be produce: fetch requests mostly wait for records",
 );
 
-/// Topics of records, for clients who speak Kafka's protocol.
+/// A partitioned log that speaks the Kafka protocol.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "quorate.dev",
     version = "v1alpha1",
     kind = "CommitLog",
-    doc = "Topics of records, for clients who speak Kafka's protocol. What is acknowledged is on the disks of all in-sync replicas.",
+    doc = "A partitioned log that speaks the Kafka protocol. An acknowledged record is on the disks of all in-sync replicas.",
     namespaced,
     status = "crate::CommitLogStatus",
     derive = "PartialEq",
@@ -65,23 +65,23 @@ pub const SLO_CLASSES: Rule = (
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(validation = BROKERS_STAY, validation = TLS_STAYS)]
 pub struct CommitLogSpec {
-    /// How many brokers there are. One survives its restarts with every acknowledged record, and not the loss of its volume. Of 3
-    /// and more, three keep each topic, unless it says otherwise itself: any of them may be lost with its volume, and clients go on.
-    /// More can be added: to the first one, which then shares what it has, and to several, which then keep new topics together. There
-    /// can be fewer, down to 3: those with the highest numbers go when others have all that they kept.
+    /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
+    /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
+    /// from one broker replicates its topics; scaling up from several spreads new topics over all brokers. Scaling down, to no
+    /// fewer than 3, removes the highest ordinals after their partitions have been reassigned.
     #[serde(default = "default_brokers")]
     #[x_kube(validation = BROKERS)]
     pub brokers: i32,
-    /// What holds for topics that do not say otherwise themselves.
+    /// Defaults for topics.
     #[serde(default)]
     pub topics: CommitLogTopics,
-    /// The image of the brokers; the operator's own when absent. Name one to decide yourself when to upgrade.
+    /// Container image of the brokers. Defaults to the operator's image. Set it to control when brokers are upgraded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     #[x_kube(validation = IMAGE)]
     pub image: Option<String>,
-    /// The version that the image's binary reports. When it is given, an upgrade stops at the first broker that reports
-    /// another: the image is not what its name says.
+    /// The version that the image's binary must report. If set, an upgrade stops at the first broker that reports another
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     #[x_kube(validation = VERSION)]
@@ -89,49 +89,49 @@ pub struct CommitLogSpec {
     /// The volume of each broker.
     #[serde(default)]
     pub storage: Storage,
-    /// What each broker asks of its node, and what it may not exceed.
+    /// Resource requests and limits of each broker.
     #[serde(default)]
     pub resources: Resources,
-    /// What a broker takes on at most.
+    /// Per-broker limits.
     #[serde(default)]
     pub limits: CommitLogLimits,
-    /// Certificates: with them clients speak TLS, and brokers to each other.
+    /// TLS certificates. If set, client and inter-broker connections use TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// How clients find the first broker that they ask. They are sent on to brokers by the names of their pods.
+    /// The bootstrap Service. Brokers advertise the DNS names of their pods.
     #[serde(default)]
     pub service: Service,
-    /// How the brokers are watched.
+    /// Prometheus scrape settings.
     #[serde(default)]
     pub monitoring: Monitoring,
-    /// What clients may count on.
+    /// Service level objectives.
     #[serde(default)]
     #[x_kube(validation = SLO_CLASSES)]
     pub slo: Slo,
-    /// What the brokers log.
+    /// Log format and filter.
     #[serde(default)]
     pub logging: Logging,
-    /// How members come to another revision, and whether it is taken back. When absent they get it one after another.
+    /// Canary steps and rollback policy. If absent, members are updated one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutSpec>,
-    /// While true the operator changes nothing, and goes on reporting.
+    /// If true, the operator makes no changes but still updates the status.
     #[serde(default)]
     pub paused: bool,
-    /// Where and how the brokers' pods run.
+    /// Pod scheduling and lifecycle settings.
     #[serde(default)]
     pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for what `pods` does not reach. The broker's container is `member`.
-    /// What carries identity, addresses or the security profile is refused, in the condition Degraded.
+    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_overrides: Option<PodOverrides>,
 }
 
-/// What holds for topics that do not say otherwise themselves.
+/// Defaults for topics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = topic_rules)]
 pub struct CommitLogTopics {
-    /// How many partitions a topic has that is made without a number, or by its first use.
+    /// Default number of partitions, also for auto-created topics (Kafka's `num.partitions`).
     pub partitions: i64,
     /// How long records are kept, in milliseconds (`retention.ms` of a topic).
     pub retention_ms: i64,
@@ -140,18 +140,18 @@ pub struct CommitLogTopics {
     pub auto_create: Option<bool>,
 }
 
-/// What a broker takes on at most.
+/// Per-broker limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = limit_rules)]
 pub struct CommitLogLimits {
-    /// The partitions of all topics; a topic for which there is no room is refused. Consumer groups take 8.
+    /// Maximum number of partitions on a broker. A topic that would exceed it is refused. Consumer groups use 8.
     pub partitions_per_broker: i64,
-    /// The open client connections; those beyond are closed.
+    /// Maximum number of client connections. Further connections are closed.
     pub max_clients: i64,
-    /// The longest request, in bytes; a longer one ends its connection.
+    /// Maximum request size, in bytes. A larger request closes its connection.
     pub max_request_bytes: i64,
-    /// The records in an answer, in bytes; a larger batch is sent alone.
+    /// Maximum size of the records in a fetch response, in bytes. A larger batch is sent alone.
     pub max_fetch_bytes: i64,
 }
 

@@ -1,4 +1,4 @@
-//! What the operator reports.
+//! The status that the operator reports.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -6,17 +6,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Formation, Status};
 
-/// What the operator reports of a CommitLog.
+/// Observed state of a CommitLog.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CommitLogStatus {
-    /// What every kind says.
+    /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
-    /// The group of several brokers that keeps who has what: written before it is formed, and never taken back.
+    /// The metadata Raft group, if there are several brokers. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Formation>,
-    /// Each broker as it reports itself.
+    /// The status that each broker reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub brokers: Vec<CommitLogBroker>,
@@ -26,7 +26,7 @@ pub struct CommitLogStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CommitLogBroker {
-    /// Its name (the pod's).
+    /// The pod name.
     pub name: String,
     /// The identity on its disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -34,10 +34,10 @@ pub struct CommitLogBroker {
     /// How many partitions it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitions: Option<i64>,
-    /// How many of them cannot be used.
+    /// Number of its partitions that are offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub offline_partitions: Option<i64>,
-    /// How many of them lack records that others have.
+    /// Number of its partitions that lag behind other replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lagging_partitions: Option<i64>,
     /// The version of its binary.

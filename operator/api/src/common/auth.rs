@@ -1,4 +1,4 @@
-//! The password of clients.
+//! Client authentication: `spec.auth`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ pub const PASSWORD_IS_A_NAME: Rule = (
     "auth.secretName must be the name of a Secret in the same namespace, with the key password",
 );
 
-/// Where the clients' password is.
+/// The Secret that holds the client password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(transform = rules)]

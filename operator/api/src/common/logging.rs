@@ -1,35 +1,36 @@
-//! What members log.
+//! Logging settings: `spec.logging`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, attach};
 
-/// What a member takes for certain: tracing's grammar has more, and a member that ends at its start serves nobody.
+/// Accepts a safe subset of tracing's filter grammar, because an invalid filter would stop members from starting.
 pub const FILTER_IS_ONE: Rule = (
     "self.filter.matches('^([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace)(,([a-zA-Z0-9_:]+=)?(off|error|warn|info|debug|trace))*$')",
-    "logging.filter must be levels by module, as info,quorate_group=debug: off, error, warn, info, debug or trace, each after MODULE= or alone, with commas and no spaces",
+    "logging.filter must be levels by module, such as info,quorate_group=debug: off, error, warn, info, debug or trace, \
+     alone or after MODULE=, separated by commas without spaces",
 );
 
-/// What members log, to their standard output.
+/// Logging settings. Members log to standard output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = rules)]
 pub struct Logging {
-    /// Lines for people, or for machines.
+    /// `Human` or `Json`.
     pub format: LogFormat,
-    /// What is logged, in the words of tracing's EnvFilter: a level, and levels by module.
+    /// A filter in the syntax of tracing's EnvFilter: a default level and levels per module.
     #[schemars(length(max = 256))]
     pub filter: String,
 }
 
-/// The look of log lines.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum LogFormat {
-    /// For people.
+    /// Plain text.
     #[default]
     Human,
-    /// An object per line.
+    /// One JSON object per line.
     Json,
 }
 

@@ -1,4 +1,4 @@
-//! What kinds share: fragments of a spec, and of a status.
+//! Spec and status types that all kinds share.
 
 mod auth;
 mod logging;

@@ -1,9 +1,9 @@
-//! How a cluster is watched.
+//! Monitoring settings: `spec.monitoring`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How a cluster is watched. Every member serves `/metrics` on its health port in any case.
+/// Monitoring settings. Every member always serves `/metrics` on its health port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Monitoring {

@@ -1,4 +1,4 @@
-//! Where and how members' pods run: the few fields that most need, and a way to reach the others.
+//! Pod settings: the most common fields, and `podOverrides` for the rest.
 //!
 //! A whole PodTemplateSpec would be 334 KB per CRD, more than kubectl's last-applied annotation can hold.
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, attach};
 
-/// What the API server would refuse of the pods otherwise, long after the resource was accepted.
+/// Rejects at admission a toleration that the API server would otherwise reject only when pods are created.
 pub const TOLERATION: Rule = (
     "!has(self.operator) || self.operator != 'Exists' || !has(self.value) || self.value == ''",
     "pods.tolerations: operator Exists takes no value; leave value out or use operator Equal",
@@ -27,17 +27,17 @@ pub const IMAGE_PULL_SECRET: Rule = (
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = rules)]
 pub struct Pods {
-    /// Labels that a node must have.
+    /// Node labels that a node must have to run the pods.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub node_selector: BTreeMap<String, String>,
-    /// Taints that the pods bear.
+    /// Tolerations of the pods.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     pub tolerations: Vec<Toleration>,
-    /// Whether two members may share a node when there are too few: `Preferred` starts them all the same, `Required`
-    /// leaves a pod pending rather than let one node take two members down. Members that already share a node keep
-    /// running, and the resource reports `SpreadViolated`. Zones are always preferred.
+    /// Pod anti-affinity across nodes. `Preferred` lets members share a node when there are too few; `Required` leaves a pod
+    /// pending instead. Members that already share a node keep running, and the resource reports `SpreadViolated`. Spreading
+    /// across zones is always preferred, never required.
     pub spread: Spread,
     /// The PriorityClass.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,8 +47,8 @@ pub struct Pods {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 253)))]
     pub image_pull_secrets: Vec<String>,
-    /// How long a member may take to hand leadership over and to end, in seconds. On Kubernetes the pod gets 3 s more, in
-    /// which the member keeps serving while its Service endpoint is withdrawn.
+    /// Time for a member to transfer leadership and exit, in seconds. On Kubernetes the pod gets 3 s more, in which the member
+    /// keeps serving while its Service endpoint is withdrawn.
     #[schemars(range(min = 1, max = 3600))]
     pub termination_grace_period_seconds: i64,
 }
@@ -56,14 +56,14 @@ pub struct Pods {
 /// Whether members may share a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Spread {
-    /// When there are too few nodes.
+    /// Members share a node only when there are too few nodes.
     #[default]
     Preferred,
-    /// Never.
+    /// Members never share a node.
     Required,
 }
 
-/// A taint that the pods bear.
+/// A pod toleration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(transform = toleration_rules)]
@@ -84,21 +84,20 @@ pub struct Toleration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["NoSchedule", "PreferNoSchedule", "NoExecute"]))]
     pub effect: Option<String>,
-    /// How long a `NoExecute` taint is borne, in seconds; forever when absent.
+    /// How long a `NoExecute` taint is tolerated, in seconds; forever when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub toleration_seconds: Option<i64>,
 }
 
-/// What each member asks of its node, and what it may not exceed.
+/// Resource requests and limits of each member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Resources {
-    /// What the scheduler sets aside, by resource (`cpu`, `memory`).
+    /// Resource requests (`cpu`, `memory`).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::quantity::map_schema")]
     pub requests: BTreeMap<String, Quantity>,
-    /// What the kernel enforces, by resource. None by default: a CPU limit makes elections slow, and a member's own
-    /// limits bound its memory.
+    /// Resource limits. None by default: a CPU limit slows elections, and a member's own limits bound its memory.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::quantity::map_schema")]
     pub limits: BTreeMap<String, Quantity>,

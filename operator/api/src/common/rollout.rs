@@ -1,4 +1,4 @@
-//! How members come to another revision, and how far they have come.
+//! Canary rollouts: `spec.rollout` and `status.rollout`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -6,53 +6,54 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, attach};
 
-/// A step takes the new revision from nobody.
+/// A step never reduces the number of updated members.
 pub const STEPS_GO_UP: Rule = (
     "!has(self.steps) || self.steps.map(step, step.members).isSorted()",
-    "rollout.steps must go up: each gives the new revision to as many members as the one before it, or to more",
+    "rollout.steps must go up: each step must update at least as many members as the previous one",
 );
 
-/// How members come to another revision. Without it they get it one after another, and one that does not come up stops it.
+/// Rollout strategy. Without it, members are updated one at a time, and the rollout stops at a member that does not become ready.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = rules)]
 pub struct RolloutSpec {
-    /// What becomes of a revision with which a member does not come up, or that serves clients worse than `slo` says.
+    /// What happens when an updated member does not become ready or violates `slo`.
     pub rollback: Rollback,
-    /// Where it stops on its way. After the last step the members that are left get it.
+    /// Canary steps. After the last step the remaining members are updated.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub steps: Vec<RolloutStep>,
 }
 
-/// What becomes of a revision that does not do.
+/// The rollback policy for a failed revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Rollback {
-    /// What ran before takes its place, until the spec asks for something else or somebody says to try again.
+    /// Restore the previous revision until the spec changes or the user retries.
     #[default]
     Automatic,
-    /// It stays where it is, and waits for a person.
+    /// Pause the rollout and wait for the user.
     Never,
 }
 
-/// A place at which a new revision stops on its way.
+/// One canary step.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RolloutStep {
-    /// So many members of each pool have it by then, and are caught up.
+    /// Number of members in each pool that must be updated and caught up.
     #[schemars(range(min = 1, max = 1000))]
     pub members: i32,
-    /// For how many seconds what they answer is then held against `slo`, and against what the others answer. Where one member
-    /// leads, once more with the leader among them. Fewer than 200 requests tell nothing, and a person is asked.
+    /// Duration of the analysis, in seconds. It compares the updated members' requests with `slo` and with the other members. If
+    /// the cluster has one leader, the analysis is repeated with an updated member as leader. With fewer than 200 requests it is
+    /// inconclusive, and the rollout pauses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 86_400))]
     pub analyse_seconds: Option<i64>,
-    /// Whether a person is then waited for: `quorate rollout promote`, or the annotation `quorate.dev/rollout`.
+    /// Whether the rollout then pauses until `quorate rollout promote` or the annotation `quorate.dev/rollout`.
     #[serde(default)]
     pub pause: bool,
 }
 
-/// What runs in the pods: enough to go back to it.
+/// The image and version of a revision, recorded for rollback.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Release {
@@ -67,38 +68,38 @@ pub struct Release {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Rollout {
-    /// What every member shall run.
+    /// The release being rolled out.
     pub target: Release,
     /// How many members run it, Ready and caught up.
     #[serde(default)]
     pub updated: i32,
-    /// Where it stands, if `spec.rollout` says how it goes.
+    /// Canary progress, if `spec.rollout` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
 }
 
-/// Where a revision stands on its way. It outlives the operator.
+/// Progress of a canary rollout. It persists across operator restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
-    /// What is waited for.
+    /// The current phase.
     pub phase: RolloutPhase,
     /// When the rollout started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
     /// Older name of `startedAt`, with the same value.
     pub begun: Time,
-    /// Since when. Whoever answers names this time: `quorate.dev/rollout: promote TIME`.
+    /// When the phase began. A decision quotes this time: `quorate.dev/rollout: promote TIME`.
     pub since: Time,
-    /// How many steps are over.
+    /// Number of completed steps.
     #[serde(default)]
     pub step: i32,
-    /// Why, in words.
+    /// Human-readable explanation of the phase.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
-    /// What tells the revision from others: a digest of the pods' templates.
+    /// Digest of the pod templates, which identifies the revision.
     pub template: String,
-    /// The generation of the spec that asks for it.
+    /// The generation of the spec that requested the revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub generation: Option<i64>,
     /// Since when a member with the new revision has been unhealthy.
@@ -107,10 +108,10 @@ pub struct Progress {
     /// Older name of `unhealthySince`, with the same value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ails: Option<Time>,
-    /// Whether one of those that have it is to lead while it is analysed.
+    /// Whether an updated member must be the leader during the analysis.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leads: bool,
-    /// The AnalysisRun that judges it, where Argo Rollouts does.
+    /// Name of the AnalysisRun, if Argo Rollouts does the analysis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analysis_run: Option<String>,
     /// Each member's request counters at the start of the analysis.
@@ -131,34 +132,34 @@ impl Progress {
     }
 }
 
-/// What a new revision waits for.
+/// The phase of a canary rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RolloutPhase {
-    /// Members to come up with it.
+    /// Waiting for updated members to become ready.
     Updating,
-    /// The end of an analysis.
+    /// Waiting for an analysis to finish.
     Analysing,
-    /// A person.
+    /// Waiting for the user to promote or abort.
     Paused,
-    /// Another spec: it was taken back, and is not tried again.
+    /// The revision was rolled back and is not retried automatically.
     RolledBack,
 }
 
 impl RolloutPhase {
-    /// Whether it goes no further before a person says something, or asks for something else.
+    /// Whether the rollout waits for a user's decision or a spec change.
     #[must_use]
     pub fn asks(self) -> bool {
         matches!(self, RolloutPhase::Paused | RolloutPhase::RolledBack)
     }
 }
 
-/// What a member had counted.
+/// A snapshot of one member's request counters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Counted {
-    /// Its name (the pod's).
+    /// The pod name.
     pub member: String,
-    /// Of each objective the requests, and those among them that missed it.
+    /// For each objective, the total requests and those that missed it.
     pub requests: Vec<i64>,
 }
 

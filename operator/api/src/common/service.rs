@@ -1,4 +1,4 @@
-//! How clients reach a cluster.
+//! The client Service: `spec.service`.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Service {
-    /// How far the Service reaches.
+    /// The Service type.
     #[serde(rename = "type")]
     pub type_: ServiceType,
-    /// Annotations of the Service, as a cloud's load balancer wants them.
+    /// Annotations of the Service, for example for a cloud load balancer.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// How far a Service reaches.
+/// The type of a Kubernetes Service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ServiceType {
     /// Inside the cluster only.

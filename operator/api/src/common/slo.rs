@@ -11,7 +11,7 @@ use crate::rules::{Rule, attach};
 /// Below 95%, not even a total outage burns the error budget fast enough to page reliably.
 pub const SHARE: Rule = (
     "self.matches('^9[5-9]([.][0-9]{1,3})?%$')",
-    "a share of requests must be 95% to 99.999%, as 99.9%",
+    "a share of requests must be 95% to 99.999%, such as 99.9%",
 );
 
 /// Service level objectives across all members. Alerts fire when errors or slow requests burn the error budget too fast.
@@ -53,13 +53,13 @@ pub struct ClassSlo {
     pub within_ms: Option<i64>,
 }
 
-/// A share of requests, as `99.9%`: as text, since a number of this sort is rounded on its way.
+/// A percentage of requests, such as `99.9%`. It is a string to avoid floating-point rounding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Share(pub String);
 
 impl Share {
-    /// How many of 100,000 requests it leaves out; none if it is no share, which its rule refuses.
+    /// The error budget per 100,000 requests. It is 0 for an invalid value, which validation rejects.
     pub fn rest(&self) -> u32 {
         let thousandths = self.0.strip_suffix('%').and_then(|number| {
             let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

@@ -1,4 +1,4 @@
-//! What every kind's status has.
+//! Status fields and conditions common to all kinds.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
@@ -14,7 +14,7 @@ pub enum ConditionType {
     Ready,
     /// The operator is changing something, or waits to.
     Progressing,
-    /// Something is wrong that needs repair, or a person.
+    /// Something needs repair, by the operator or the user.
     Degraded,
 }
 
@@ -36,7 +36,7 @@ pub fn condition(conditions: &[Condition], type_: ConditionType) -> Option<&Cond
         .find(|condition| condition.type_ == type_.as_str())
 }
 
-/// Sets a condition, as metav1 wants it: the time of transition moves only when the status does.
+/// Sets a condition. As in metav1, `lastTransitionTime` changes only when the status does.
 pub fn set_condition(
     conditions: &mut Vec<Condition>,
     type_: ConditionType,
@@ -62,12 +62,12 @@ pub fn set_condition(
     }
 }
 
-/// What the status of every kind says, beside what is the kind's own. It is made anew from what is observed, but for
-/// what is `stable`, what ran before that, and `rollout`, which outlive the operator.
+/// Status fields common to all kinds. Each reconcile rebuilds them from observations, except the stable and previous revisions
+/// and `rollout`, which persist across operator restarts.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// The generation that this status speaks of.
+    /// The generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// `Ready`, `Progressing` and `Degraded`.
@@ -90,19 +90,19 @@ pub struct Status {
     /// none; its own UID is the cluster ID then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted_cluster_id: Option<String>,
-    /// What every member ran when the cluster was last as specified: what an aborted upgrade goes back to.
+    /// The release that all members ran when the cluster last matched its spec. An aborted upgrade returns to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable: Option<Release>,
-    /// The spec of that time, as JSON: an upgrade that is taken back leaves nothing of what came with it.
+    /// The spec of the stable revision, as JSON, so that a rollback also reverts the changes that came with the upgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable_spec: Option<String>,
     /// The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_spec: Option<String>,
-    /// What tells the pods of that time from others: a digest of each pool's template.
+    /// Digest of each pool's pod template at the stable revision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stable_templates: Vec<String>,
-    /// The same of what ran before that: no budget that burns keeps anybody from going back to it.
+    /// The digests of the revision before that. A burning error budget never blocks a return to it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_templates: Vec<String>,
     /// The upgrade that is under way.
@@ -118,26 +118,26 @@ pub struct Status {
     /// Older name of `errorBudgetRemaining`, with the same value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub budget_left: Option<String>,
-    /// The refusal that keeps scheduled experiments from beginning, while one does: `BudgetBurns` or `BudgetUnknown`.
+    /// Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chaos_refused_by: Option<String>,
-    /// Whether any member has a listener without the certificates that should protect it.
+    /// Whether any member has a listener that should use TLS but has no certificates.
     #[serde(default)]
     pub insecure: bool,
 }
 
-/// How a consensus group was formed: written before it is, and never taken back, since a group is formed once.
+/// Bootstrap record of a Raft group. It is written before bootstrap and never removed, so a group is bootstrapped only once.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Formation {
-    /// Its number inside the cluster.
+    /// The group ID within the cluster.
     pub id: i64,
-    /// The identity of the one member that forms it; no other disk may.
+    /// Disk identity of the only member that may bootstrap the group.
     pub incarnation: String,
-    /// Whether that member may have been asked: written before it is. Until then another may take its place.
+    /// Whether the bootstrap request may have been sent. Set before sending; until then another member may be chosen.
     #[serde(default)]
     pub asked: bool,
-    /// Whether it is known to be formed. From then on an empty disk is only ever added to it.
+    /// Whether the group is known to exist. From then on, a member with an empty disk can only join it.
     #[serde(default)]
     pub formed: bool,
 }
@@ -146,7 +146,7 @@ pub struct Formation {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoints {
-    /// A URL per member that takes client requests, by address. A certificate has names instead: see `tls.secretName`.
+    /// The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`.
     #[serde(default)]
     pub client: Vec<String>,
 }

@@ -12,23 +12,23 @@ pub const SIZE_IS_A_QUANTITY: Rule = (
     "storage.size must be a quantity with a valid unit (Mi, Gi, Ti, M, G or T): write 10Gi, not 10gb or 10GB",
 );
 
-/// A log, the snapshot that cuts it and the free-space reserve must fit together.
+/// The log, a snapshot and the free-space reserve must fit together.
 pub const SIZE_SUFFICES: Rule = (
     "!isQuantity(self.size) || quantity(self.size).compareTo(quantity('512Mi')) >= 0",
-    "storage.size must be a quantity of at least 512Mi, as 10Gi: the log, a snapshot and the reserve of free space must fit",
+    "storage.size must be a quantity of at least 512Mi, such as 10Gi: the log, a snapshot and the free-space reserve must fit",
 );
 
-/// No volume driver shrinks.
+/// Volumes cannot shrink.
 pub const SIZE_GROWS: Rule = (
     "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0",
     "storage.size can only grow: to have smaller volumes, make a new cluster and copy the data",
 );
 
-/// A living claim cannot change its class. On the parent, since a rule on an optional field is skipped when the field
-/// is taken away.
+/// An existing claim cannot change its class. The rule is on the parent, because a rule on an optional field is skipped when the
+/// field is removed.
 pub const CLASS_IS_FIXED: Rule = (
     "has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)",
-    "storage.storageClassName cannot change on a living cluster: make a new cluster with the other class and copy the data",
+    "storage.storageClassName cannot change on an existing cluster: create a new cluster with the other class and copy the data",
 );
 
 /// The name of a StorageClass is a DNS subdomain.
@@ -42,35 +42,35 @@ pub const CLASS_IS_A_NAME: Rule = (
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = rules)]
 pub struct Storage {
-    /// How much each member asks for. It can only grow.
+    /// Size of each member's volume. It can only grow.
     #[schemars(schema_with = "crate::quantity::size_schema")]
     pub size: Quantity,
     /// The StorageClass; the cluster's default class when absent. Local disks are fastest, and lost with their node.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
-    /// What becomes of a volume whose member goes.
+    /// Whether a volume is kept when its member is removed.
     pub retention: Retention,
 }
 
-/// What becomes of a volume whose member goes.
+/// Whether a volume is kept when its member is removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Retention {
     /// When the resource is deleted.
     pub when_deleted: RetentionPolicy,
-    /// When the cluster is scaled in. A kept volume brings no old member back: what was removed from the
-    /// group is set aside on it, and its pod joins under a new identity.
+    /// When the cluster is scaled in. A retained volume does not restore the removed member: its old data is quarantined, and the
+    /// pod joins under a new identity.
     pub when_scaled: RetentionPolicy,
 }
 
 /// Keep a volume or delete it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RetentionPolicy {
-    /// The claim stays, and with it the data.
+    /// Keep the claim and its data.
     #[default]
     Retain,
-    /// The claim goes, and by the class's reclaim policy the data too.
+    /// Delete the claim. The StorageClass's reclaim policy decides whether the data is deleted.
     Delete,
 }
 

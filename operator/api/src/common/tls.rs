@@ -1,4 +1,4 @@
-//! Certificates.
+//! TLS settings: `spec.tls`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,10 +16,10 @@ pub const SECRET_IS_A_NAME: Rule = (
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(transform = rules)]
 pub struct Tls {
-    /// A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate serves as server and as client and names
-    /// `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's (`rcl`,
-    /// `che`); who opens a member by its address verifies the latter (curl: `--connect-to`). Members notice when its
-    /// content changes.
+    /// A Secret with `tls.crt`, `tls.key` and `ca.crt`. The certificate must allow server and client authentication and cover
+    /// `*.NAME-TAG-peers.NAMESPACE.svc.DOMAIN` and `NAME-TAG-client.NAMESPACE.svc`, where TAG is the kind's short name (`rcl`,
+    /// `che`). A client that connects by IP address verifies the second name (curl: `--connect-to`). Members reload the Secret
+    /// when it changes.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 }

@@ -6,5 +6,5 @@ mod status;
 pub use spec::*;
 pub use status::*;
 
-/// Good, bad and changed resources, as YAML: a list of [`crate::cases::Case`].
+/// Validation test cases as YAML: a list of [`crate::cases::Case`].
 pub const CASES: &str = include_str!("../../testdata/raftcluster.yaml");

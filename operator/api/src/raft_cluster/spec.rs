@@ -1,4 +1,4 @@
-//! What a user asks for.
+//! The spec and its validation rules.
 
 use kube::{CustomResource, KubeSchema};
 use quorate_wire::raft_cluster as limits;
@@ -10,38 +10,39 @@ use crate::{
     Logging, Monitoring, PodOverrides, Pods, Resources, RolloutSpec, Service, Slo, Storage, Tls,
 };
 
-/// An even number needs a larger quorum and bears no more failures.
+/// An even number needs a larger quorum and tolerates no more failures.
 pub const MEMBERS_ARE_ODD: Rule = (
     "self < 1 || self > 7 || self % 2 == 1",
-    "members must be 1, 3, 5 or 7: an even number bears no more failures than the odd one below it",
+    "members must be 1, 3, 5 or 7: an even number tolerates no more failures than the odd one below it",
 );
 
-/// Each one more has every write too.
+/// Every additional member replicates every write.
 pub const MEMBERS_ARE_FEW: Rule = (
     "self <= 7",
-    "members must be 1, 3, 5 or 7: more would only slow every write, which most of them must have on disk",
+    "members must be 1, 3, 5 or 7: more would only slow every write, which a majority must have on disk",
 );
 
-/// Nothing would be left that could ever grow again.
+/// A cluster with no members could never be scaled up again.
 pub const MEMBERS_ARE_SOME: Rule = (
     "self != 0",
-    "members must be 1, 3, 5 or 7: 0 would leave nobody to hold the data; to end a cluster delete its resource",
+    "members must be 1, 3, 5 or 7: 0 would leave no member to hold the data; to remove a cluster, delete its resource",
 );
 
-/// A slip of the pen.
+/// Catches a stray minus sign.
 pub const MEMBERS_ARE_COUNTED: Rule = (
     "self >= 0",
-    "members must be 1, 3, 5 or 7: there are no fewer than none, look for a minus sign",
+    "members must be 1, 3, 5 or 7: it cannot be negative",
 );
 
-/// Members with and without certificates do not speak to one another, so no order of restarts keeps a quorum.
+/// Members with TLS cannot connect to members without it, so no restart order keeps a quorum.
 pub const TLS_IS_FIXED: Rule = (
     "has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on a living cluster: make a new cluster and copy the data (tls.secretName may change)",
+    "tls cannot be switched on or off on an existing cluster: create a new cluster and copy the data (tls.secretName may \
+     change)",
 );
 
-/// A log that is due to be cut, the snapshot that cuts it and the reserve are on the disk at once: else members refuse
-/// writes for ever. As fractions, since a sum of any two integers may be none; a size that is none is told elsewhere.
+/// A log that is due for compaction, its snapshot and the reserve must fit at once, or members refuse writes forever. The sum
+/// uses doubles to avoid integer overflow. Other rules report an invalid size.
 pub const THE_LOG_FITS: Rule = (
     "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 \
      || quantity(self.storage.size).asApproximateFloat() \
@@ -56,22 +57,22 @@ pub const KEYS_STAY_IN_REACH: Rule = (
     "limits.maxKeyBytes can only grow: longer keys that are there already could be neither read nor deleted",
 );
 
-/// A name, or all below one.
+/// A host name or a wildcard domain.
 pub const HOSTS: Rule = (
     "self.all(host, host.matches('^([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?$'))",
-    "allowedHosts must be names in lower case without port, as store.example.com, or *.example.com for all below it",
+    "allowedHosts must be names in lower case without a port, such as store.example.com or *.example.com",
 );
 
-/// What a browser calls the origin of a page.
+/// A web origin, as browsers send it.
 pub const ORIGINS: Rule = (
     "self.all(origin, origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))",
-    "allowedOrigins must be scheme, name and port (unless it is the scheme's own), as https://panel.example.com",
+    "allowedOrigins must be scheme, name and port (omit the default port), such as https://panel.example.com",
 );
 
-/// As members count them.
+/// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name in ['read', 'write'])",
-    "slo.classes must be read or write: GET and HEAD, or what changes something",
+    "slo.classes must be read or write: GET and HEAD are reads, all other requests are writes",
 );
 
 /// A replicated key-value store: one raft group of 1, 3, 5 or 7 members.
@@ -106,18 +107,18 @@ pub const SLO_CLASSES: Rule = (
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[x_kube(validation = TLS_IS_FIXED, validation = THE_LOG_FITS)]
 pub struct RaftClusterSpec {
-    /// How many members vote: 3 bear the loss of one, 5 of two, 7 of three; 1 bears none.
+    /// Number of voting members. 3 tolerate one failure, 5 two, 7 three, and 1 none.
     #[serde(default = "default_members")]
     #[x_kube(validation = MEMBERS_ARE_ODD, validation = MEMBERS_ARE_FEW)]
     #[x_kube(validation = MEMBERS_ARE_SOME, validation = MEMBERS_ARE_COUNTED)]
     pub members: i32,
-    /// The image of the members; the operator's own when absent. Name one to decide yourself when to upgrade.
+    /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     #[x_kube(validation = IMAGE)]
     pub image: Option<String>,
-    /// The version that the image's binary reports. When it is given, an upgrade stops at the first member that
-    /// reports another: the image is not what its name says.
+    /// The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     #[x_kube(validation = VERSION)]
@@ -125,88 +126,86 @@ pub struct RaftClusterSpec {
     /// The volume of each member.
     #[serde(default)]
     pub storage: Storage,
-    /// What each member asks of its node, and what it may not exceed.
+    /// Resource requests and limits of each member.
     #[serde(default)]
     pub resources: Resources,
-    /// When a leader is given up.
+    /// Raft election and heartbeat timing.
     #[serde(default)]
     pub timing: RaftClusterTiming,
-    /// When the log is cut.
+    /// Log compaction thresholds.
     #[serde(default)]
     pub snapshots: RaftClusterSnapshots,
-    /// What a member takes on at most; what goes beyond is refused with an answer that names the limit.
+    /// Per-member limits. A request that exceeds one is refused with an error that names the limit.
     #[serde(default)]
     pub limits: RaftClusterLimits,
-    /// Certificates. Without them every listener speaks plain HTTP, and whoever reaches the admin listener may use it:
-    /// status says `insecure`.
+    /// TLS certificates. Without them every listener uses plain HTTP, the admin listener is unauthenticated, and the status
+    /// reports `insecure`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// How clients reach the cluster.
+    /// The client Service.
     #[serde(default)]
     pub service: Service,
-    /// Names by which clients without TLS may call a member, beside those of its pod and of the clients' Service, addresses
-    /// and `localhost`: as store.example.com, or *.example.com for all below it. A request by another name is refused (403),
-    /// since a web page may have led a browser there.
+    /// Additional `Host` names accepted without TLS, such as store.example.com or *.example.com. The names of the pod and the
+    /// client Service, IP addresses and `localhost` are always accepted. Other names get 403, which prevents DNS rebinding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(max = 253)))]
     #[x_kube(validation = HOSTS)]
     pub allowed_hosts: Vec<String>,
-    /// Origins whose web pages may write, as https://panel.example.com. The writes of others are refused (403).
+    /// Origins whose web pages may write, such as https://panel.example.com. Writes from other origins get 403.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(max = 270)))]
     #[x_kube(validation = ORIGINS)]
     pub allowed_origins: Vec<String>,
-    /// How the cluster is watched.
+    /// Prometheus scrape settings.
     #[serde(default)]
     pub monitoring: Monitoring,
-    /// What clients may count on.
+    /// Service level objectives.
     #[serde(default)]
     #[x_kube(validation = SLO_CLASSES)]
     pub slo: Slo,
-    /// What the members log.
+    /// Log format and filter.
     #[serde(default)]
     pub logging: Logging,
-    /// How members come to another revision, and whether it is taken back. When absent they get it one after another.
+    /// Canary steps and rollback policy. If absent, members are updated one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutSpec>,
-    /// While true the operator changes nothing, and goes on reporting.
+    /// If true, the operator makes no changes but still updates the status.
     #[serde(default)]
     pub paused: bool,
-    /// Where and how the members' pods run.
+    /// Pod scheduling and lifecycle settings.
     #[serde(default)]
     pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for what `pods` does not reach. The member's container is `member`.
-    /// What carries identity, addresses or the security profile is refused, in the condition Degraded.
+    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_overrides: Option<PodOverrides>,
 }
 
-/// When a leader is given up.
+/// Raft election and heartbeat timing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = timing_rules)]
 pub struct RaftClusterTiming {
-    /// After how long without a leader a follower calls an election, in milliseconds; each waits up to twice as long,
-    /// at random. Raise it where the network between zones is slow.
+    /// Election timeout in milliseconds, randomized up to twice this value. Raise it if the network between zones is slow.
     pub election_timeout_ms: i64,
-    /// How often a leader says that it is there, in milliseconds.
+    /// The leader's heartbeat interval, in milliseconds.
     pub heartbeat_interval_ms: i64,
 }
 
-/// When the log is cut: at whichever bound is reached first.
+/// Log compaction thresholds. The log is compacted when either is reached.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = snapshot_rules)]
 pub struct RaftClusterSnapshots {
-    /// After how many applied entries.
+    /// Number of applied entries that triggers compaction.
     pub compact_after_entries: i64,
-    /// After how many bytes of log.
+    /// Log size in bytes that triggers compaction.
     pub compact_after_bytes: i64,
-    /// How many entries stay, so that a member that lags a little needs no snapshot.
+    /// Number of entries kept after compaction, so that a slightly lagging member needs no snapshot.
     pub keep_entries: i64,
 }
 
-/// What a member takes on at most.
+/// Per-member limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = limit_rules)]
@@ -215,19 +214,19 @@ pub struct RaftClusterLimits {
     pub max_key_bytes: i64,
     /// The largest value, in bytes (413 beyond).
     pub max_value_bytes: i64,
-    /// The conditions and the operations of one batch, each (400 beyond).
+    /// Maximum number of conditions, and of operations, in one batch (400 beyond).
     pub max_batch_operations: i64,
-    /// The body of one batch, in bytes (413 beyond).
+    /// Maximum body size of a batch, in bytes (413 beyond).
     pub max_batch_bytes: i64,
-    /// The entries of one page.
+    /// Maximum number of entries in one page.
     pub max_page_entries: i64,
-    /// The bytes of writes that wait to be committed (429 beyond).
+    /// Maximum bytes of uncommitted writes (429 beyond).
     pub max_pending_bytes: i64,
-    /// The requests that wait (429 beyond).
+    /// Maximum number of pending requests (429 beyond).
     pub max_pending_requests: i64,
-    /// The open client connections.
+    /// Maximum number of client connections.
     pub max_connections: i64,
-    /// The client sessions of the group (429 beyond).
+    /// Maximum number of client sessions in the group (429 beyond).
     pub max_sessions: i64,
     /// How long a session lives after its last write, in milliseconds.
     pub session_lifetime_ms: i64,
@@ -235,7 +234,7 @@ pub struct RaftClusterLimits {
     pub request_timeout_ms: i64,
     /// How many entries a voter may lag and still be Ready.
     pub lag_bound_entries: i64,
-    /// The free bytes of disk below which client writes are refused, while the cluster itself goes on.
+    /// Free disk space in bytes below which client writes are refused. Internal writes continue.
     pub free_space_reserve_bytes: i64,
 }
 

@@ -1,4 +1,4 @@
-//! What the operator reports.
+//! The status that the operator reports.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -6,21 +6,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Formation, Status};
 
-/// What the operator reports of a RaftCluster.
+/// Observed state of a RaftCluster.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RaftClusterStatus {
-    /// What every kind says.
+    /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
-    /// The raft group: written before it is formed, and never taken back, since a group is formed once.
+    /// The Raft group. Recorded before bootstrap and never removed, so it is bootstrapped only once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Formation>,
-    /// Each member as it reports itself, with what the leader knows of it.
+    /// The status that each member reports, with its replication progress from the leader.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub members: Vec<RaftClusterMember>,
-    /// The leader's name (the pod's).
+    /// The leader's pod name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
     /// The leader's term.
@@ -36,7 +36,7 @@ pub struct RaftClusterStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RaftClusterMember {
-    /// Its name (the pod's).
+    /// The pod name.
     pub name: String,
     /// The identity on its disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! RateLimiter: says whether requests may go on, to Envoy, by HTTP and to Redis' clients.
+//! RateLimiter: a rate limit service for Envoy, HTTP and Redis clients.
 
 mod rule;
 mod spec;
@@ -8,5 +8,5 @@ pub use rule::*;
 pub use spec::*;
 pub use status::*;
 
-/// Good, bad and changed resources, as YAML: a list of [`crate::cases::Case`].
+/// Validation test cases as YAML: a list of [`crate::cases::Case`].
 pub const CASES: &str = include_str!("../../testdata/rate-limiter.yaml");

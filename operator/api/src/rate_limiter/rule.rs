@@ -1,50 +1,51 @@
-//! Who is limited, and how.
+//! Rate limit rules: `spec.rules`.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Who is limited, and how. All rules that hold for a request must allow it; then it counts for each of them, else for none.
+/// A rate limit rule. A request is allowed only if all matching rules allow it. It is then charged to all of them, otherwise to
+/// none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateLimitRule {
-    /// What headers, answers and metrics call it.
+    /// The rule's name in headers, responses and metrics.
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
-    /// The only domain in which it holds. Without one it holds in all, and counts them together.
+    /// The domain that the rule applies to. If absent, it applies to all domains, which share its counters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub domain: Option<String>,
-    /// What must be so of a request for the rule to hold: all of it.
+    /// Conditions that must all match for the rule to apply.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub when: Vec<RateLimitCondition>,
-    /// The keys by whose values requests are counted apart, as `[tenant, user]`. Where a request lacks one of them the rule
-    /// does not hold. Without any, all requests are counted together.
+    /// Descriptor keys whose values select the counter, such as `[tenant, user]`. The rule does not apply to a request that lacks
+    /// one. If empty, all requests share one counter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8), inner(length(min = 1, max = 253)))]
     pub by: Vec<String>,
-    /// One of these keys has addresses, and those of one network are counted together.
+    /// Groups the IP addresses in one of the `by` keys by network prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_network: Option<RateLimitNetwork>,
-    /// So many requests may go on in a `unit`; 0 refuses all.
+    /// Requests allowed per period; 0 refuses all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 4_294_967_295_i64))]
     pub limit: Option<i64>,
-    /// The time that the limit is for.
+    /// The time unit of the period.
     #[serde(default)]
     pub unit: RateLimitUnit,
-    /// So many units, as 10 for every ten seconds.
+    /// Length of the period in units, such as 10 for ten seconds.
     #[serde(default = "one")]
     #[schemars(range(min = 1, max = 1000))]
     pub every: i32,
-    /// So many at once, of a bucket; as many as `limit` when absent.
+    /// Bucket capacity. Defaults to `limit`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 4_294_967_295_i64))]
     pub burst: Option<i64>,
-    /// How requests are counted.
+    /// The rate limiting algorithm.
     #[serde(default)]
     pub algorithm: RateLimitAlgorithm,
-    /// What becomes of requests that are too many.
+    /// What happens to requests over the limit.
     #[serde(default)]
     pub mode: RateLimitMode,
     /// Records every charge, even one that exceeds the remaining quota or belongs to a refused request. Use it for costs that are
@@ -56,44 +57,43 @@ pub struct RateLimitRule {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 63)))]
     pub replaces: Vec<String>,
-    /// How the members keep the limit together, in mode `Cluster`.
+    /// How members share the limit, in mode `Cluster`.
     #[serde(default)]
     pub sharing: RateLimitSharing,
-    /// What is said, in mode `Cluster`, while the member that keeps the limit cannot be asked; and for one window after what
-    /// it had counted was lost.
+    /// The fallback in mode `Cluster` while a counter's owner is unreachable, and for one window after its counters were lost.
     #[serde(default)]
     pub on_partition: RateLimitOnPartition,
 }
 
-/// Which addresses are counted together. A value that is no address is counted as it is.
+/// Groups IP addresses by network prefix. A value that is not an address keeps its own counter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateLimitNetwork {
-    /// Which key of `by`, as `remote_address`.
+    /// The key in `by`, such as `remote_address`.
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
-    /// The length of the prefix, of an address of IPv4; with 32 each is counted by itself.
+    /// IPv4 prefix length. With 32, each address has its own counter.
     #[serde(default = "default_ipv4")]
     #[schemars(range(min = 0, max = 32))]
     pub ipv4: i32,
-    /// The same, of IPv6.
+    /// IPv6 prefix length.
     #[serde(default = "default_ipv6")]
     #[schemars(range(min = 0, max = 128))]
     pub ipv6: i32,
 }
 
-/// Something about the value of a key: either `value`, `prefix` or `network`.
+/// A condition on a descriptor value. Set exactly one of `value`, `prefix` and `network`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateLimitCondition {
-    /// Which key, as `path`.
+    /// The descriptor key, such as `path`.
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
     /// Its value is exactly this. `*` is not a wildcard: use `prefix`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub value: Option<String>,
-    /// Its value begins so.
+    /// Its value starts with this prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     pub prefix: Option<String>,
@@ -103,8 +103,8 @@ pub struct RateLimitCondition {
     pub network: Option<String>,
 }
 
-/// The time that a limit is for. Only a `FixedWindow` goes by the calendar, in UTC; for all others a month has 30 days and a
-/// year 365.
+/// The time unit of a limit. Only `FixedWindow` follows the calendar, in UTC; for other algorithms a month has 30 days and a year
+/// 365.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RateLimitUnit {
     /// A second.
@@ -124,57 +124,57 @@ pub enum RateLimitUnit {
     Year,
 }
 
-/// How requests are counted.
+/// The rate limiting algorithm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RateLimitAlgorithm {
-    /// What was taken comes back evenly, up to `burst`.
+    /// Tokens refill at a steady rate, up to `burst`.
     #[default]
     TokenBucket,
-    /// The same, and each request is told how long to wait so that all go on evenly.
+    /// Like `TokenBucket`, but each response carries a delay that spaces requests evenly.
     LeakyBucket,
-    /// As many as the limit in each window of the calendar; around the end of one there may be twice as many.
+    /// Allows `limit` requests per calendar window. Up to twice as many can pass around a window boundary.
     FixedWindow,
-    /// A window that moves on, with little memory: what was in the one before counts as if it had come evenly.
+    /// Approximates a sliding window with little memory, by assuming that the previous window's requests were evenly spread.
     SlidingWindow,
-    /// Never more than the limit in any window, for limits up to 10000: each request is remembered.
+    /// Records every request, so no window ever exceeds the limit. For limits up to 10000.
     SlidingLog,
 }
 
-/// How the members of a cluster keep a limit together.
+/// How the members of a cluster share a limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RateLimitSharing {
-    /// Each counter has an owner, whom the others ask about every request: exact.
+    /// Exact: members forward every request to the counter's owner.
     #[default]
     Owner,
-    /// The owner lends some ahead to members that are asked often, and these decide alone: never more than the limit, and up to
-    /// half of it may be refused early, for a second.
+    /// The owner leases quota to busy members, which decide locally. The limit is never exceeded, but up to half of it may be
+    /// refused early, for one second.
     Lease,
-    /// Each member decides alone, and tells the others ten times a second: more than the limit goes on by what the others let
-    /// through meanwhile.
+    /// Each member decides locally and broadcasts its usage ten times per second. The limit can be exceeded by what other members
+    /// allow between broadcasts.
     Gossip,
 }
 
-/// What is said while the member that keeps a limit cannot be asked.
+/// The fallback while a counter's owner is unreachable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RateLimitOnPartition {
-    /// Each member lets its share of the limit through, rounded down.
+    /// Each member allows its share of the limit, rounded down.
     #[default]
     Local,
-    /// Nothing goes on.
+    /// Refuse all requests (fail closed).
     Deny,
-    /// Everything does.
+    /// Allow all requests (fail open).
     Allow,
 }
 
-/// What becomes of requests that are too many.
+/// What happens to requests over the limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RateLimitMode {
     /// They are refused.
     #[default]
     Enforce,
-    /// They go on, and are counted: to try a rule out.
+    /// They are allowed and counted, to test a rule.
     Shadow,
-    /// There is no limit: such a rule is there for what it replaces.
+    /// No limit. Use it with `replaces` to exempt requests from other rules.
     Unlimited,
 }
 

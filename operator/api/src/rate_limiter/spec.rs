@@ -1,4 +1,4 @@
-//! What a user asks for.
+//! The spec and its validation rules.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::{CustomResource, KubeSchema};
@@ -16,47 +16,47 @@ use crate::{
     RolloutSpec, Service, Slo, Storage, Tls,
 };
 
-/// As many as anybody needs.
+/// Bounds of `replicas`.
 pub const REPLICAS: Rule = ("self >= 1 && self <= 100", "replicas must be 1 to 100");
 
-/// Nobody gets a multiple of a limit without having asked for it.
+/// Keeps scaling from silently multiplying the limits.
 pub const ONE_KEEPS_THE_LIMITS: Rule = (
     "self.mode != 'Standalone' || self.replicas <= 1",
-    "replicas must be 1 in mode Standalone: members do not share what they count, and two would let twice the limit through. \
-     With mode Cluster they do; with PerMember that is what you ask for",
+    "replicas must be 1 in mode Standalone: members do not share counters, so two would allow twice the limit. Use mode \
+     Cluster to share counters, or PerMember for a limit per member",
 );
 
-/// The first five vote on whose a counter is.
+/// Counter ownership needs a majority of the first five members.
 pub const A_MAJORITY_DECIDES: Rule = (
     "self.mode != 'Cluster' || self.replicas != 2",
-    "replicas must be 1, or 3 and more in mode Cluster: a majority decides whose a counter is, and of two none could be away",
+    "replicas must be 1, or 3 and more in mode Cluster: counter ownership needs a majority, and two members tolerate no failure",
 );
 
-/// Those of a cluster have volumes.
+/// Only members in mode `Cluster` have volumes.
 pub const MODE_IS_FIXED: Rule = (
     "(self.mode == 'Cluster') == (oldSelf.mode == 'Cluster')",
-    "mode Cluster cannot be taken on or given up by a living rate limiter: make a new one, nothing but counters is lost",
+    "mode cannot change to or from Cluster on an existing rate limiter: create a new one; only the counters are lost",
 );
 
-/// Members with and without certificates do not speak to one another.
+/// Members with TLS cannot connect to members without it.
 pub const TLS_STAYS: Rule = (
     "self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on a living rate limiter in mode Cluster: make a new one (tls.secretName may change)",
+    "tls cannot be switched on or off on an existing rate limiter in mode Cluster: create a new one (tls.secretName may change)",
 );
 
-/// As members count them.
+/// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name == 'check')",
-    "slo.classes must be check: members count all questions as one class",
+    "slo.classes must be check: members count all requests as one class",
 );
 
-/// Says whether requests may go on.
+/// A rate limit service.
 #[derive(CustomResource, KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[kube(
     group = "quorate.dev",
     version = "v1alpha1",
     kind = "RateLimiter",
-    doc = "Says whether requests may go on, by rules: to Envoy in its own protocol, by HTTP, and to Redis' clients.",
+    doc = "A rule-based rate limit service for Envoy (gRPC), HTTP and Redis clients.",
     namespaced,
     status = "crate::RateLimiterStatus",
     derive = "PartialEq",
@@ -86,12 +86,12 @@ pub const SLO_CLASSES: Rule = (
     validation = TLS_STAYS
 )]
 pub struct RateLimiterSpec {
-    /// Whose requests a limit is for: those of all clients, which one member keeps (`Standalone`) or several do together
-    /// (`Cluster`), or those that one of several members is asked about (`PerMember`).
+    /// The scope of a limit: global on one member (`Standalone`), global across several members (`Cluster`), or separate for each
+    /// member (`PerMember`).
     #[serde(default)]
     pub mode: RateLimiterMode,
-    /// How many members there are. Only in mode `Cluster` restarts forget nothing; there the first five vote on whose a counter
-    /// is.
+    /// Number of members. Counters survive restarts only in mode `Cluster`, where the first five members vote on counter
+    /// ownership.
     #[serde(default = "default_replicas")]
     #[x_kube(validation = REPLICAS)]
     pub replicas: i32,
@@ -99,96 +99,96 @@ pub struct RateLimiterSpec {
     /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
     #[serde(default = "default_storage")]
     pub storage: Storage,
-    /// Who is limited, and how; without this, each address (`remote_address`) to 100 requests a second. Members take changes in
-    /// while they run, all of them or none, and a rule keeps its usage when its `limit` or `burst` changes.
+    /// The rate limit rules. The default allows each `remote_address` 100 requests per second. Members reload changes atomically
+    /// without a restart, and a rule keeps its usage when its `limit` or `burst` changes.
     #[serde(default = "default_rules")]
     #[schemars(length(max = 1000))]
     pub rules: Vec<RateLimitRule>,
-    /// Whether Envoy is told to add the headers `RateLimit` and `RateLimit-Policy` to what it answers, so that clients see how
-    /// much they have left.
+    /// Whether Envoy adds the headers `RateLimit` and `RateLimit-Policy` to its responses, so that clients see their remaining
+    /// quota.
     #[serde(default)]
     pub response_headers: bool,
-    /// The image of the members; the operator's own when absent. Name one to decide yourself when to upgrade.
+    /// Container image of the members. Defaults to the operator's image. Set it to control when members are upgraded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     #[x_kube(validation = IMAGE)]
     pub image: Option<String>,
-    /// The version that the image's binary reports. When it is given, an upgrade stops at the first member that reports
-    /// another: the image is not what its name says.
+    /// The version that the image's binary must report. If set, an upgrade stops at the first member that reports another
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     #[x_kube(validation = VERSION)]
     pub version: Option<String>,
-    /// What each member asks of its node, and what it may not exceed. Memory is raised to what `limits.maxCounters` need.
+    /// Resource requests and limits of each member. Memory is raised to what `limits.maxCounters` needs.
     #[serde(default)]
     pub resources: Resources,
-    /// What a member takes on at most.
+    /// Per-member limits.
     #[serde(default)]
     pub limits: RateLimiterLimits,
-    /// A password that clients must give: by `AUTH` as a Redis, and as `Authorization: Bearer` by HTTP and gRPC. Without one
-    /// anybody who reaches a member may use limits up, and give them back.
+    /// The password that clients must send: with `AUTH` over the Redis protocol, as `Authorization: Bearer` over HTTP and gRPC.
+    /// Without it, any client that can reach a member can consume and refund quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
-    /// Certificates: with them clients speak TLS.
+    /// TLS certificates. If set, clients must use TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// How clients reach the members.
+    /// The client Service.
     #[serde(default)]
     pub service: Service,
-    /// How the members are watched.
+    /// Prometheus scrape settings.
     #[serde(default)]
     pub monitoring: Monitoring,
-    /// What clients may count on.
+    /// Service level objectives.
     #[serde(default)]
     #[x_kube(validation = SLO_CLASSES)]
     pub slo: Slo,
-    /// What the members log.
+    /// Log format and filter.
     #[serde(default)]
     pub logging: Logging,
-    /// How members come to another revision, and whether it is taken back. When absent they get it one after another.
+    /// Canary steps and rollback policy. If absent, members are updated one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutSpec>,
-    /// While true the operator changes nothing, and goes on reporting.
+    /// If true, the operator makes no changes but still updates the status.
     #[serde(default)]
     pub paused: bool,
-    /// Where and how the members' pods run.
+    /// Pod scheduling and lifecycle settings.
     #[serde(default)]
     pub pods: Pods,
-    /// A partial PodTemplateSpec, merged last, for what `pods` does not reach. The member's container is `member`.
-    /// What carries identity, addresses or the security profile is refused, in the condition Degraded.
+    /// A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
+    /// identity, addresses or the security profile are rejected and reported in the Degraded condition.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_overrides: Option<PodOverrides>,
 }
 
-/// Whose requests a limit is for.
+/// The scope of a limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RateLimiterMode {
-    /// Those of all clients: there is one member, and it keeps the limits.
+    /// One member enforces global limits.
     #[default]
     Standalone,
-    /// Those that one member is asked about. Each counts by itself, so that N members let up to N times the limit through: for
-    /// limits on what a node or a client with a member of its own may do.
+    /// Each member counts separately, so N members allow up to N times the limit. Use it for per-node limits, or for clients that
+    /// have their own member.
     PerMember,
-    /// Those of all clients: each counter has an owner, whom the others ask. When a member is gone others take its counters over,
-    /// and go by `onPartition` for one window.
+    /// Global limits: members forward requests to each counter's owner. When a member fails, others take over its counters and
+    /// apply `onPartition` for one window.
     Cluster,
 }
 
-/// What a member takes on at most.
+/// Per-member limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = limit_rules)]
 pub struct RateLimiterLimits {
-    /// The counters: one for each rule and combination of values that is in use. While all are, requests that need another are
-    /// refused.
+    /// Maximum number of counters, one per rule and combination of values in use. At the limit, requests that need a new counter
+    /// are refused.
     pub max_counters: i64,
-    /// The open client connections, of each protocol.
+    /// Maximum number of client connections per protocol.
     pub max_connections: i64,
     /// The largest request, in bytes.
     pub max_request_bytes: i64,
-    /// The requests by HTTP that are under way.
+    /// Maximum number of HTTP requests in flight.
     pub max_pending_requests: i64,
-    /// The bytes of requests by HTTP that are under way.
+    /// Maximum bytes of HTTP requests in flight.
     pub max_pending_bytes: i64,
 }
 
@@ -197,7 +197,7 @@ fn default_replicas() -> i32 {
 }
 
 fn default_storage() -> Storage {
-    // Nothing of worth is on it, and what is made again must not find another's claims in its way.
+    // The volumes hold nothing valuable, and a recreated resource must not be blocked by its predecessor's claims.
     let retention = Retention {
         when_deleted: RetentionPolicy::Delete,
         when_scaled: RetentionPolicy::Delete,
@@ -209,7 +209,7 @@ fn default_storage() -> Storage {
     }
 }
 
-/// What does no harm to people, and stops a loop that lost its pause.
+/// A default that does not affect human users but stops a runaway loop.
 fn default_rules() -> Vec<RateLimitRule> {
     vec![RateLimitRule {
         name: "per-address".into(),

@@ -1,4 +1,4 @@
-//! What the operator reports.
+//! The status that the operator reports.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -6,17 +6,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Formation, Status};
 
-/// What the operator reports of a RateLimiter.
+/// Observed state of a RateLimiter.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RateLimiterStatus {
-    /// What every kind says.
+    /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
-    /// The group that keeps whose a counter is, in mode `Cluster`: written before it is formed, and never taken back.
+    /// The Raft group that stores counter ownership, in mode `Cluster`. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Formation>,
-    /// Each member as it reports itself.
+    /// The status that each member reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub members: Vec<RateLimiterMember>,
@@ -26,9 +26,9 @@ pub struct RateLimiterStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RateLimiterMember {
-    /// Its name (the pod's).
+    /// The pod name.
     pub name: String,
-    /// Which rules it goes by: the resource's `metadata.generation` when it had them.
+    /// Version of its active rules: the `metadata.generation` that they came from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rules_version: Option<i64>,
     /// How many counters it holds.

@@ -1,24 +1,24 @@
-//! Sharing the keys out: what the operator asks of a cluster, and how far that is.
+//! Resharding: the operator's request and its progress.
 
 use serde::{Deserialize, Serialize};
 
 use crate::MemberRequest;
 
-/// `POST /admin/layout`, to the leader of the group: so many shards there shall be. Answered at once with a [`CacheLayout`];
-/// what is under way goes on by itself, and is seen in `/status`.
+/// `POST /admin/layout`, sent to the group's leader: sets the number of shards. It returns a [`CacheLayout`] at once; slots
+/// migrate in the background, and `/status` reports the progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ShareOut {
-    /// The generation of the resource that says so: what an earlier one said is passed over.
+    /// The resource's generation. Requests from older generations are ignored.
     pub generation: u64,
-    /// Parts of the keys.
+    /// Number of shards.
     pub shards: u32,
-    /// Members that hold a part beside its primary.
+    /// Replicas per shard, in addition to the primary.
     pub replicas: u32,
 }
 
 impl ShareOut {
-    /// As events and metrics name it.
+    /// The request's name in events and metrics.
     pub const NAME: &'static str = "ShareOut";
 }
 
@@ -28,18 +28,18 @@ impl From<ShareOut> for MemberRequest {
     }
 }
 
-/// Where the keys of a cluster are, as far as a member knows.
+/// A member's view of the resharding progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CacheLayout {
-    /// The generation that was asked for last; 0 before any was.
+    /// The generation of the latest request; 0 before the first.
     pub generation: u64,
     /// How many shards there are.
     pub shards: u32,
-    /// How many of the 16384 slots are not in the shard where they shall be.
+    /// How many of the 16384 slots still have to migrate.
     pub misplaced_slots: u32,
-    /// How many members are needed as it is: nothing rests on those with higher ordinals.
+    /// Number of members still in use. Members with higher ordinals can be removed.
     pub needed: u32,
-    /// Whether nothing has to move any more.
+    /// Whether resharding is complete.
     pub settled: bool,
 }

@@ -1,11 +1,11 @@
-//! Every number that a Cache can be given, in the order of its configuration file.
+//! The numeric settings of a Cache, in configuration file order.
 
 use crate::{Least, Limit, Relation, Unit};
 
 const KIB: i64 = 1024;
 const MIB: i64 = 1024 * KIB;
 
-/// All of them.
+/// All limits.
 pub const LIMITS: [Limit; 5] = [
     MAX_CLIENTS,
     MAX_KEY_BYTES,
@@ -14,7 +14,7 @@ pub const LIMITS: [Limit; 5] = [
     MAX_OUTPUT_BYTES,
 ];
 
-/// What the keys may take with every overhead. In the resource it is a quantity; tables and connections take their part of it.
+/// The memory limit, including the overhead of tables and connections. The spec states it as a quantity.
 pub const MEMORY_BYTES: Limit = Limit {
     field: "memoryBytes",
     default: 256 * MIB,
@@ -23,12 +23,12 @@ pub const MEMORY_BYTES: Limit = Limit {
     unit: Unit::Bytes,
 };
 
-/// What the largest value must be to that.
+/// Memory must hold several values of the maximum size.
 pub const VALUES_FIT: Relation = Relation {
     larger: MEMORY_BYTES,
     least: Least::Times(4),
     smaller: MAX_VALUE_BYTES,
-    why: "one value would push out all others",
+    why: "one value could evict all others",
 };
 
 /// The open client connections.
@@ -58,7 +58,7 @@ pub const MAX_VALUE_BYTES: Limit = Limit {
     unit: Unit::Bytes,
 };
 
-/// What a client may have sent of a command that is not complete.
+/// Maximum size of an incomplete command.
 pub const MAX_REQUEST_BYTES: Limit = Limit {
     field: "limits.maxRequestBytes",
     default: 16 * MIB,
@@ -67,7 +67,7 @@ pub const MAX_REQUEST_BYTES: Limit = Limit {
     unit: Unit::Bytes,
 };
 
-/// What may wait to be taken by a client.
+/// Maximum size of a client's output buffer.
 pub const MAX_OUTPUT_BYTES: Limit = Limit {
     field: "limits.maxOutputBytes",
     default: 64 * MIB,

@@ -1,4 +1,4 @@
-//! Cache: its limits, how its keys are shared out, and what a member says of itself beyond what every member does.
+//! Cache: limits, resharding and kind-specific member status.
 
 mod layout;
 mod limits;
@@ -11,5 +11,5 @@ pub use status::*;
 /// How many members a cluster can have: the most shards, each with the most replicas.
 pub const MOST_MEMBERS: usize = 600;
 
-/// How many members of a cluster vote, those with the lowest numbers.
+/// Number of voters. They are the members with the lowest ordinals.
 pub const VOTERS: u8 = 3;

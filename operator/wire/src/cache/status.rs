@@ -1,37 +1,37 @@
-//! What only a member of a Cache has to say: [`crate::MemberStatus::own`].
+//! The Cache section of [`crate::MemberStatus`].
 
 use serde::{Deserialize, Serialize};
 
 use super::CacheLayout;
 
-/// How full a member is, and how well it serves.
+/// Memory use and hit statistics of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CacheMemberStatus {
-    /// `Primary` or `Replica` and its shard, of one in a cluster.
+    /// `Primary` or `Replica` and its shard, in cluster mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// How the keys are shared out, as one in a cluster knows it.
+    /// Resharding progress, in cluster mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layout: Option<CacheLayout>,
     /// How many keys it holds.
     pub keys: u64,
-    /// What they take with every overhead, in bytes.
+    /// Memory used, including overhead, in bytes.
     pub used_bytes: u64,
-    /// What it may take at most.
+    /// The memory limit, in bytes.
     pub budget_bytes: u64,
     /// Reads that found their key, since the process began.
     pub hits: u64,
-    /// Those that did not.
+    /// Reads that did not find their key.
     pub misses: u64,
-    /// Keys that went to make room.
+    /// Evicted keys.
     pub evicted: u64,
     /// Connected clients.
     pub clients: u64,
 }
 
 impl CacheMemberStatus {
-    /// How many of a hundred reads found their key; none before the first.
+    /// The hit ratio in percent; `None` before the first read.
     #[must_use]
     pub fn hit_percent(&self) -> Option<u64> {
         (self.hits * 100).checked_div(self.hits + self.misses)

@@ -1,4 +1,4 @@
-//! Every number that a CommitLog can be given, in the order of its configuration file.
+//! The numeric settings of a CommitLog, in configuration file order.
 
 use crate::{Limit, Unit};
 
@@ -6,7 +6,7 @@ const KIB: i64 = 1024;
 const MIB: i64 = 1024 * KIB;
 const MINUTE: i64 = 60_000;
 
-/// All of them.
+/// All limits.
 pub const LIMITS: [Limit; 6] = [
     PARTITIONS,
     RETENTION_MS,
@@ -16,7 +16,7 @@ pub const LIMITS: [Limit; 6] = [
     MAX_FETCH_BYTES,
 ];
 
-/// The partitions of a topic for which nobody says how many.
+/// Default number of partitions of a topic.
 pub const PARTITIONS: Limit = Limit {
     field: "topics.partitions",
     default: 4,
@@ -25,7 +25,7 @@ pub const PARTITIONS: Limit = Limit {
     unit: Unit::Things,
 };
 
-/// How long records are kept of a topic that does not say it itself.
+/// Default retention time of a topic.
 pub const RETENTION_MS: Limit = Limit {
     field: "topics.retentionMs",
     default: 7 * 24 * 60 * MINUTE,
@@ -34,7 +34,7 @@ pub const RETENTION_MS: Limit = Limit {
     unit: Unit::Milliseconds,
 };
 
-/// The partitions of a broker: each has open files, and a place in memory.
+/// Maximum partitions per broker. Each uses open files and memory.
 pub const PARTITIONS_PER_BROKER: Limit = Limit {
     field: "limits.partitionsPerBroker",
     default: 1000,
@@ -61,7 +61,7 @@ pub const MAX_REQUEST_BYTES: Limit = Limit {
     unit: Unit::Bytes,
 };
 
-/// The records in an answer.
+/// Maximum size of the records in a fetch response.
 pub const MAX_FETCH_BYTES: Limit = Limit {
     field: "limits.maxFetchBytes",
     default: 16 * MIB,

@@ -1,4 +1,4 @@
-//! CommitLog: its limits, how many brokers it has, and what a broker says of itself beyond what every member does.
+//! CommitLog: limits, scaling and kind-specific broker status.
 
 mod limits;
 mod size;

@@ -1,22 +1,22 @@
-//! How many brokers there are to be: what the operator says, and how far that is.
+//! Broker scaling: the operator's request and its progress.
 
 use serde::{Deserialize, Serialize};
 
 use crate::MemberRequest;
 
-/// `POST /admin/size`, to the leader of the group: so many brokers there shall be. Answered at once with the same; what the others
-/// keep is moved by itself, which is seen in `/status`.
+/// `POST /admin/size`, sent to the group's leader: sets the number of brokers. It echoes the request at once; partitions are
+/// reassigned in the background, and `/status` reports the progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Resize {
-    /// The generation of the resource that says so: what an earlier one said is passed over.
+    /// The resource's generation. Requests from older generations are ignored.
     pub generation: u64,
-    /// Those with lower numbers stay.
+    /// Number of brokers. Those with a lower ordinal stay.
     pub brokers: u32,
 }
 
 impl Resize {
-    /// As events and metrics name it.
+    /// The request's name in events and metrics.
     pub const NAME: &'static str = "Resize";
 }
 
@@ -26,14 +26,14 @@ impl From<Resize> for MemberRequest {
     }
 }
 
-/// Who keeps something, as far as a broker knows.
+/// A broker's view of the scaling progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CommitLogSize {
-    /// The generation that was heard last; 0 before any was.
+    /// The generation of the latest request; 0 before the first.
     pub generation: u64,
-    /// How many brokers are needed as it is: those with higher numbers keep nothing.
+    /// Number of brokers still in use. Brokers with higher ordinals hold no replicas.
     pub needed: u32,
-    /// How many partitions are still to leave brokers that go.
+    /// Number of partitions still to be reassigned from departing brokers.
     pub moving_partitions: u64,
 }

@@ -1,4 +1,4 @@
-//! What only a broker of a CommitLog has to say: [`crate::MemberStatus::own`].
+//! The CommitLog section of [`crate::MemberStatus`].
 
 use serde::{Deserialize, Serialize};
 
@@ -18,13 +18,13 @@ pub struct CommitLogMemberStatus {
     pub lagging_partitions: u64,
     /// Connected clients.
     pub clients: u64,
-    /// Who keeps something; none, if there is one broker.
+    /// Scaling progress; `None` for a single broker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub size: Option<CommitLogSize>,
 }
 
-/// The code of a problem of a broker that serves, but for some partitions: it could not verify them, or not write them.
+/// Problem code: some partitions are offline because verification or a write failed.
 pub const DATA_OFFLINE: &str = "DataOffline";
 
-/// The code of a problem of a broker that serves, and has partitions that a group of consumers wants and nobody in it reads.
+/// Problem code: a consumer group subscribes to partitions that none of its members consumes.
 pub const PARTITIONS_UNREAD: &str = "PartitionsUnread";

@@ -1,4 +1,4 @@
-//! Every number that a RaftCluster can be given, in the order of its configuration file.
+//! The numeric settings of a RaftCluster, in configuration file order.
 
 pub use crate::group_limits::*;
 use crate::{Least, Limit, Relation, Unit};
@@ -9,7 +9,7 @@ const MIB: i64 = 1024 * KIB;
 /// An entry is copied to every member in one message, and held in memory meanwhile.
 const MAX_BODY_BYTES: i64 = 8 * MIB;
 
-/// All of them.
+/// All limits.
 pub const LIMITS: [Limit; 18] = [
     ELECTION_TIMEOUT_MS,
     HEARTBEAT_INTERVAL_MS,
@@ -31,7 +31,7 @@ pub const LIMITS: [Limit; 18] = [
     FREE_SPACE_RESERVE_BYTES,
 ];
 
-/// What some of them must be to others.
+/// Constraints between limits.
 pub const RELATIONS: [Relation; 4] = [
     ELECTION_OUTLASTS_HEARTBEATS,
     MORE_IS_COMPACTED_THAN_KEPT,
@@ -39,7 +39,7 @@ pub const RELATIONS: [Relation; 4] = [
     room_for(MAX_BATCH_BYTES),
 ];
 
-/// What is let in must find room where writes wait.
+/// The largest allowed request must fit into the pending-write budget.
 const fn room_for(largest: Limit) -> Relation {
     Relation {
         larger: MAX_PENDING_BYTES,

@@ -1,4 +1,4 @@
-//! What is RaftCluster's own.
+//! RaftCluster: limits.
 
 mod limits;
 

@@ -1,11 +1,11 @@
-//! Every number that a RateLimiter can be given, in the order of its configuration file.
+//! The numeric settings of a RateLimiter, in configuration file order.
 
 pub use crate::group_limits::{MAX_PENDING_BYTES, MAX_PENDING_REQUESTS};
 use crate::{Limit, Unit};
 
 const KIB: i64 = 1024;
 
-/// All of them.
+/// All limits.
 pub const LIMITS: [Limit; 5] = [
     MAX_COUNTERS,
     MAX_CONNECTIONS,

@@ -1,4 +1,4 @@
-//! RateLimiter: its rules as members read them, its limits, and what a member says of itself beyond what every member does.
+//! RateLimiter: rules, limits and kind-specific member status.
 
 mod limits;
 mod rule;
@@ -10,5 +10,5 @@ pub use rule::*;
 pub use rule_set::*;
 pub use status::*;
 
-/// Of the members of a cluster so many vote, the first ones.
+/// Number of voters. They are the members with the lowest ordinals.
 pub const VOTERS: u8 = 5;

@@ -1,47 +1,47 @@
-//! A rule: who is limited, and how. The spec has them in this form, and so have members.
+//! Rate limit rules and their validation. The spec and the members use the same form.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-/// Each request of a log is remembered by itself.
+/// A sliding log stores every request, so its limit is bounded.
 const LONGEST_LOG: u32 = 10_000;
 
-/// Who is limited, and how.
+/// A rate limit rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Rule {
-    /// What answers and metrics call it.
+    /// The rule's name in responses and metrics.
     pub name: String,
-    /// The only domain in which it holds.
+    /// The domain that it applies to; all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domain: Option<String>,
-    /// What must be so for it to hold.
+    /// Conditions that must all match.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub when: Vec<Condition>,
-    /// The keys whose values are counted apart.
+    /// Descriptor keys whose values select the counter.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub by: Vec<String>,
-    /// Of one of them, which addresses are counted together.
+    /// Groups the addresses in one of these keys by network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_network: Option<Network>,
-    /// So many requests.
+    /// Requests allowed per period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// In one of these.
+    /// The time unit of the period.
     #[serde(default)]
     pub unit: Unit,
-    /// Or in so many of them.
+    /// Length of the period, in units.
     #[serde(default = "one")]
     pub every: u32,
-    /// So many at once.
+    /// Bucket capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<u32>,
-    /// How they are counted.
+    /// The algorithm.
     #[serde(default)]
     pub algorithm: Algorithm,
-    /// What becomes of those that are too many.
+    /// What happens to requests over the limit.
     #[serde(default)]
     pub mode: Mode,
     /// Whether a charge above the remaining quota is recorded. Omitted when false: older members refuse unknown keys.
@@ -50,44 +50,44 @@ pub struct Rule {
     /// The names of rules that do not hold where this one does.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<String>,
-    /// How the members of a cluster keep the limit together.
+    /// How the members of a cluster share the limit.
     #[serde(default, skip_serializing_if = "Sharing::is_by_owner")]
     pub sharing: Sharing,
-    /// What is said while the member that keeps the limit cannot be asked.
+    /// The fallback while the counter's owner is unreachable.
     #[serde(default, skip_serializing_if = "OnPartition::is_local")]
     pub on_partition: OnPartition,
 }
 
-/// Which addresses are counted together.
+/// Groups IP addresses by network prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Network {
-    /// The key whose values they are.
+    /// The descriptor key that holds the address.
     pub key: String,
-    /// Those of IPv4 that begin with so many equal bits.
+    /// IPv4 prefix length.
     pub ipv4: u8,
-    /// The same, of IPv6.
+    /// IPv6 prefix length.
     pub ipv6: u8,
 }
 
-/// Something about the value of a key: one of the three.
+/// A condition on a descriptor value. Exactly one matcher is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Condition {
-    /// Which.
+    /// The descriptor key.
     pub key: String,
-    /// It is this.
+    /// Exact match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// It begins so.
+    /// Prefix match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// It is an address of this network.
+    /// CIDR match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<String>,
 }
 
-/// What a limit's time is counted in.
+/// The time unit of a limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Unit {
     /// A second.
@@ -110,52 +110,52 @@ pub enum Unit {
 /// How requests are counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Algorithm {
-    /// What was taken comes back evenly.
+    /// Tokens refill at a steady rate.
     #[default]
     TokenBucket,
-    /// The same, and each is told how long to wait.
+    /// Like a token bucket, with a delay that spaces requests evenly.
     LeakyBucket,
-    /// In each window of the calendar.
+    /// One counter per calendar window.
     FixedWindow,
-    /// In a window that moves on, by two numbers.
+    /// A sliding window approximated by two counters.
     SlidingWindow,
-    /// In any window, by remembering each.
+    /// An exact sliding window that stores every request.
     SlidingLog,
 }
 
-/// What becomes of requests that are too many.
+/// What happens to requests over the limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mode {
     /// They are refused.
     #[default]
     Enforce,
-    /// They are counted, and go on.
+    /// They are counted and allowed.
     Shadow,
-    /// There are none.
+    /// There is no limit.
     Unlimited,
 }
 
 /// How the members of a cluster keep a limit together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Sharing {
-    /// Each counter has an owner, who decides on every request.
+    /// Each counter's owner decides every request.
     #[default]
     Owner,
-    /// He lends some ahead to those who ask often.
+    /// The owner leases quota to busy members.
     Lease,
-    /// Each decides alone, and tells the others afterwards.
+    /// Each member decides locally and then broadcasts its usage.
     Gossip,
 }
 
-/// What is said while the member that keeps a limit cannot be asked.
+/// The fallback while a counter's owner is unreachable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OnPartition {
     /// Each member lets its share through.
     #[default]
     Local,
-    /// Nothing goes on.
+    /// Refuse all requests.
     Deny,
-    /// Everything does.
+    /// Allow all requests.
     Allow,
 }
 
@@ -171,7 +171,7 @@ impl OnPartition {
     }
 }
 
-/// What is wrong with a rule.
+/// A validation error in a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleFault {
     /// Where, as `rules[3].limit`.
@@ -184,7 +184,7 @@ fn one() -> u32 {
     1
 }
 
-/// Everything that is wrong with rules which are of the right form.
+/// Returns all semantic errors in rules that have already been parsed.
 #[must_use]
 pub fn faults(rules: &[Rule]) -> Vec<RuleFault> {
     let (mut names, mut faults) = (BTreeSet::new(), Vec::new());
@@ -205,7 +205,7 @@ pub fn faults(rules: &[Rule]) -> Vec<RuleFault> {
         if !names.insert(rule.name.as_str()) {
             add(
                 "name",
-                "must be another than that of an earlier rule: answers and metrics tell rules by it",
+                "must be unique: responses and metrics identify rules by name",
             );
         }
         rule.judge_limit(&mut add);
@@ -264,7 +264,7 @@ impl Rule {
             }
             (Mode::Enforce | Mode::Shadow, None) => add(
                 "limit",
-                "must be how many requests there may be; with mode Unlimited a rule limits nothing, and others can be replaced by it",
+                "must be set to the number of allowed requests, unless mode is Unlimited",
             ),
             _ => {}
         }
@@ -280,20 +280,20 @@ impl Rule {
                 "burst",
                 "must be left out: only a TokenBucket and a LeakyBucket have one",
             ),
-            Some(0) => add("burst", "must be at least 1, or nothing would ever go on"),
+            Some(0) => add("burst", "must be at least 1, or every request would be refused"),
             _ => {}
         }
         if self.sharing == Sharing::Lease && self.algorithm == Algorithm::LeakyBucket {
             add(
                 "sharing",
-                "must be Owner or Gossip for a LeakyBucket: who was lent some does not know how long the others wait",
+                "must be Owner or Gossip for a LeakyBucket: a lease holder does not know the delays that other members assign",
             );
         }
         let is_log = self.algorithm == Algorithm::SlidingLog;
         if is_log && self.limit.is_some_and(|limit| limit > LONGEST_LOG) {
             add(
                 "limit",
-                "must be at most 10000 for a SlidingLog, which remembers each request; a SlidingWindow counts more",
+                "must be at most 10000 for a SlidingLog, which stores each request; use SlidingWindow for higher limits",
             );
         }
     }
@@ -319,7 +319,7 @@ fn is_network(text: &str) -> bool {
         Ok(IpAddr::V6(_)) => 128,
         Err(_) => return false,
     };
-    // Written in one way only, so that whoever else reads it understands the same.
+    // Only the canonical form is accepted, so that all parsers agree.
     length
         .parse::<u8>()
         .is_ok_and(|number| number <= most && number.to_string() == length)

@@ -1,24 +1,24 @@
-//! All rules of a resource: the file that members read again when it changes.
+//! The rules file, which members reload when it changes.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Rule, faults};
 
-/// The rules that a resource had at a time.
+/// A versioned set of rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RuleSet {
-    /// The resource's `metadata.generation`: members go by the latest that any of them has seen.
+    /// The resource's `metadata.generation`. Members use the highest version that any of them has seen.
     pub version: u64,
     /// All of them.
     pub rules: Vec<Rule>,
 }
 
 impl RuleSet {
-    /// Reads a file of them: all, or none.
+    /// Parses and validates a rules file. One invalid rule rejects the whole file.
     ///
     /// # Errors
-    /// What is wrong with it, by its place.
+    /// The errors, each with its field path.
     pub fn read(text: &str) -> Result<Self, String> {
         let set: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
         let faults = faults(&set.rules).into_iter();

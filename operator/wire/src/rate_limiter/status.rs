@@ -1,19 +1,19 @@
-//! What only a member of a RateLimiter has to say: [`crate::MemberStatus::own`].
+//! The RateLimiter section of [`crate::MemberStatus`].
 
 use serde::{Deserialize, Serialize};
 
-/// The [`crate::MemberProblem::code`] of a member that goes by earlier rules, since it cannot read the new ones.
+/// The [`crate::MemberProblem::code`] of a member that keeps its previous rules because the new ones are invalid.
 pub const BAD_RULES: &str = "BadRules";
 
-/// How much a member decided, and what that takes.
+/// A member's rule, counter and decision statistics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RateLimiterMemberStatus {
-    /// How many rules it goes by.
+    /// Number of active rules.
     pub rules: u64,
-    /// Which: the resource's `metadata.generation` when it had them.
+    /// The `metadata.generation` that the active rules came from.
     pub rules_version: u64,
-    /// How many counters it holds; those that count nothing any more make room.
+    /// Number of counters. Idle counters are reclaimed.
     pub counters: u64,
     /// How many it may hold.
     pub max_counters: u64,
