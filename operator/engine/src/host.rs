@@ -1,4 +1,4 @@
-//! What the engine asks of its surroundings. There are two: Kubernetes, and processes on this machine.
+//! The [`Host`] trait, through which the engine does all I/O. Hosts run on Kubernetes or on local processes.
 
 use std::future::Future;
 
@@ -8,7 +8,7 @@ use quorate_plan::{Action, AnalysisRun, AnyKind, Env, Event, Object, Observed};
 use quorate_wire::Problem;
 use serde_json::Value;
 
-/// Which resource.
+/// The namespace and name of a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Key {
     /// Its namespace.
@@ -17,37 +17,37 @@ pub struct Key {
     pub name: String,
 }
 
-/// A resource and its world, as a host saw them together.
+/// A resource and its observed state.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     /// The resource as JSON, with metadata (uid, generation, resourceVersion) and status.
     pub resource: Value,
-    /// What belongs to it.
+    /// Its objects and its members' status.
     pub observed: Observed,
 }
 
-/// Why a host could not do what it was asked. Whatever it is, the next round starts from a new observation.
+/// A failed host operation. The next reconcile always starts from a new observation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
     /// The object or the configuration changed since it was observed (a precondition did not hold).
     #[error("{0} changed since it was observed; trying again")]
     Conflict(String),
-    /// An object of that name exists and belongs to someone else.
+    /// An object with that name exists and has another owner.
     #[error("{0} exists and is not owned by this resource; delete or rename it")]
     Foreign(String),
-    /// The API server refused the request, in its own words: only a person can mend that.
+    /// The API server denied the request, with its message. Only the user can fix that.
     #[error("{0}")]
     Denied(String),
-    /// A member refused the request, in its own words.
+    /// A member refused the request, with its message.
     #[error("the member refused: {0}")]
     Refused(String),
-    /// The request did not get through, or nobody knows whether it did.
+    /// The request failed, or its outcome is unknown.
     #[error("{0}")]
     Unavailable(String),
 }
 
 impl Failure {
-    /// How people hear of it: of a refusal by somebody else, and not of what passes by itself.
+    /// The warning event for this error. `None` for transient errors.
     pub(crate) fn event(&self) -> Option<Event> {
         let reason = match self {
             Failure::Foreign(_) => "ForeignObject",
@@ -62,8 +62,7 @@ impl Failure {
         })
     }
 
-    /// What came of a request to the member of this pod that was not answered by a configuration: by a problem, or by
-    /// none.
+    /// Classifies a failed member request by its problem document. Without one, the error is `Unavailable(otherwise)`.
     pub fn of_member(pod: &str, problem: Option<&Problem>, otherwise: impl ToString) -> Self {
         let Some(problem) = problem else {
             return Failure::Unavailable(otherwise.to_string());
@@ -71,7 +70,7 @@ impl Failure {
         let words = format!("{pod}: {}", problem.detail);
         match problem.status {
             409 => Failure::Conflict(words),
-            // What came of it is not known.
+            // The outcome is unknown.
             504 => Failure::Unavailable(words),
             _ => Failure::Refused(words),
         }
@@ -80,10 +79,10 @@ impl Failure {
 
 /// Observes and acts. Calls for one resource are made one after another; `Send` lets a host run many on threads.
 pub trait Host: Send {
-    /// What builders must know of the surroundings.
+    /// The environment that objects are built for.
     fn env(&self) -> Env;
 
-    /// As what rules for Prometheus are applied; none where no Prometheus reads objects.
+    /// The object type for Prometheus rules. `None` if no Prometheus reads rule objects.
     fn rules_as(&self) -> Option<RulesAs> {
         None
     }
@@ -96,30 +95,30 @@ pub trait Host: Send {
     /// The time.
     fn now(&self) -> Timestamp;
 
-    /// Reads the resource, its objects and its members' documents; none when the resource is gone.
+    /// Reads the resource, its objects and its members' status. `None` if the resource is gone.
     fn observe(
         &mut self,
         kind: &dyn AnyKind,
         key: &Key,
     ) -> impl Future<Output = Result<Option<Snapshot>, Failure>> + Send;
 
-    /// Creates the object or brings it to what it should be; returns it as it is afterwards. Where nothing would
-    /// change, nothing is written. An existing object must be owned by the resource; a StatefulSet is only changed
-    /// when it is still the one (uid, resourceVersion) that `observe` returned, and only made where `observe` saw none.
+    /// Creates or updates the object and returns the result. Nothing is written if nothing would change.
+    /// An existing object must be owned by the resource. A StatefulSet is updated only at the uid and resourceVersion that
+    /// `observe` returned, and created only if `observe` saw none.
     fn apply(&mut self, object: Object) -> impl Future<Output = Result<Object, Failure>> + Send;
 
-    /// Carries out one action.
+    /// Executes one action.
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Failure>> + Send;
 
-    /// Makes a run of an analysis, unless there is one of its name. Only a host that observes Argo Rollouts is asked.
+    /// Creates an AnalysisRun unless it exists. Called only on hosts that observe Argo Rollouts.
     fn analyse(&mut self, run: &AnalysisRun) -> impl Future<Output = Result<(), Failure>> + Send {
         let name = run.metadata.name.clone().unwrap_or_default();
         std::future::ready(Err(Failure::Denied(format!(
-            "AnalysisRun {name}: nobody would run it here"
+            "AnalysisRun {name}: this host does not support Argo Rollouts"
         ))))
     }
 
-    /// Tells people.
+    /// Emits an event.
     fn emit(&mut self, event: &Event) -> impl Future<Output = Result<(), Failure>> + Send;
 
     /// Replaces the resource's status, on the resourceVersion that was observed; returns the new resourceVersion.

@@ -1,5 +1,5 @@
-//! The reconcile loop over a [`Host`] that observes and acts. It is async over its host and knows no runtime: a host
-//! calls [`reconcile`] for each of its resources, and again when something happened or the requested time is over.
+//! The reconcile loop, generic over a [`Host`] and independent of any async runtime. A host calls [`reconcile`] for each
+//! resource, and again after a change or the requeue delay.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backoff;

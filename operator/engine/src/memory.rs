@@ -1,5 +1,5 @@
-//! What one operator process remembers of one resource between rounds. Losing it loses nothing but politeness:
-//! every write carries the precondition that makes it safe on an old observation, this only saves the attempt.
+//! Expectations: what one operator process remembers about a resource between reconciles. Losing them is safe, because
+//! every write carries a precondition. They only avoid attempts based on a stale cache.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,13 +11,13 @@ use serde_json::Value;
 use crate::Snapshot;
 use crate::backoff::{Backoff, RESYNC_INTERVAL, Schedule};
 
-/// A status in which only numbers moved is written this seldom.
+/// The minimum interval between status writes that change only volatile fields.
 const STATUS_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Rules for Prometheus depend on the spec alone, and are long: whether another hand changed them is looked at this seldom.
+/// How often Prometheus rules are checked for drift. They are large and depend only on the spec.
 const RULES_INTERVAL: Duration = Duration::from_mins(5);
 
-/// Our own last writes, to recognise an observation that is older than they are.
+/// The operator's recent writes, used to detect a stale observation.
 #[derive(Clone, Debug, Default)]
 pub struct Memory {
     /// The generation that a StatefulSet had after we applied it, by its UID.
@@ -26,9 +26,9 @@ pub struct Memory {
     deleted_pods: BTreeSet<String>,
     /// UIDs of pods that the resource owns no longer.
     given_back: BTreeSet<String>,
-    /// Marks that we set on claims, by the claim's UID.
+    /// Annotations that we set on claims, by the claim's UID.
     marks: BTreeMap<String, BTreeMap<String, String>>,
-    /// When we asked the member of a pod for something last, by the pod's UID: what it said before is history.
+    /// When each member last got a request, by pod UID. An earlier status is stale.
     asked: BTreeMap<String, Timestamp>,
     /// The resourceVersion of the resource after we wrote its status.
     status_version: Option<String>,
@@ -43,7 +43,7 @@ pub struct Memory {
 }
 
 impl Memory {
-    /// A memory that lengthens the requeue delay while reconciles keep reaching the same outcome.
+    /// Expectations that lengthen the requeue delay while reconciles keep reaching the same outcome.
     pub fn with_backoff() -> Self {
         Self {
             backoff: Some(Backoff::default()),
@@ -91,7 +91,7 @@ impl Memory {
         self.valid_until = None;
     }
 
-    /// Our writes that the observation does not show yet. What it shows is forgotten.
+    /// Describes the writes that the observation does not reflect yet, and forgets those that it does.
     pub(crate) fn unseen(&mut self, seen: &Snapshot) -> Vec<String> {
         let mut unseen = Vec::new();
         let (sets, pods) = (&seen.observed.stateful_sets, &seen.observed.pods);
@@ -173,7 +173,7 @@ impl Memory {
         }
     }
 
-    /// A request may be carried out though its answer was lost.
+    /// Records a request before it is sent, because it may take effect even if the response is lost.
     pub(crate) fn acts(&mut self, action: &Action, now: Timestamp) {
         if let Action::Ask { pod_uid, .. } = action {
             self.asked.insert(pod_uid.clone(), now);
@@ -196,7 +196,7 @@ impl Memory {
             } => {
                 self.given_back.insert(uid.clone());
             }
-            // Asked for once more, these change nothing.
+            // Repeating these is harmless.
             Action::GrowClaim { .. }
             | Action::OwnPod { .. }
             | Action::OrphanSet { .. }
@@ -210,7 +210,7 @@ impl Memory {
         self.status_written = Some(now);
     }
 
-    /// Whether a status says something new, or is due.
+    /// Whether a non-volatile field changed, or a volatile one changed and a write is due.
     pub(crate) fn worth_writing(
         &self,
         resource: &Value,
@@ -232,25 +232,25 @@ impl Memory {
         self.watched = Some((generation, now));
     }
 
-    /// Whether the rules of this generation were applied, and not long ago.
+    /// Whether the rules of this generation were applied within [`RULES_INTERVAL`].
     pub(crate) fn is_watched(&self, generation: Option<i64>, now: Timestamp) -> bool {
         self.watched.is_some_and(|(applied, at)| {
             applied == generation && now.duration_since(at).unsigned_abs() < RULES_INTERVAL
         })
     }
 
-    /// Whether this was not told of the round before, or came to its end there.
+    /// Whether this event is not already ongoing.
     pub(crate) fn is_news(&self, event: &Event) -> bool {
         !self.told.contains(event)
     }
 
-    /// What was told and is still so: it was refused, or is yet to be carried out.
+    /// Remembers the emitted events that still hold: refusals, and actions that have not succeeded yet.
     pub(crate) fn lasts(&mut self, told: Vec<Event>) {
         self.told = told;
     }
 }
 
-/// A status without the fields that move all the time.
+/// A status without its volatile fields.
 pub(crate) fn steady(status: &Value, volatile: &[&str]) -> Value {
     match status {
         Value::Object(fields) => fields
@@ -331,7 +331,7 @@ mod tests {
         assert_eq!(
             memory.unseen(&old),
             Vec::<String>::new(),
-            "what was seen once is forgotten"
+            "a fulfilled expectation is forgotten"
         );
     }
 

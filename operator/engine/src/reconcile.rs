@@ -1,5 +1,5 @@
-//! One round for one resource. It reads as a table of contents, and may be killed between any two effects: whatever
-//! it was about to do, the next round decides anew from what is there.
+//! One reconcile of one resource. The process may die between any two effects, because the next reconcile decides again
+//! from a new observation.
 
 use std::time::Duration;
 
@@ -14,37 +14,38 @@ use serde_json::Value;
 
 use crate::{Failure, Host, Key, Memory, Snapshot};
 
-/// What came of a round.
+/// The outcome of a reconcile.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Round {
-    /// There is no such resource (any more): nothing is left to do.
+    /// The resource does not exist.
     Gone,
-    /// The resource is wrong; it says so in its status, and nothing is done until it changes.
+    /// The resource is invalid. Its status says why, and nothing is done until it changes.
     Rejected(String),
     /// Everything that was decided was done.
     Done {
-        /// When to come again if nothing happens before.
+        /// The requeue delay.
         requeue_after: Duration,
         /// What was refused, for metrics.
         refusals: Vec<Refused>,
         /// The names of the actions that were carried out, for metrics.
         actions: Vec<&'static str>,
-        /// Whether an upgrade goes no further before a person says something.
+        /// Whether a rollout is waiting for the user's command.
         asks: bool,
         /// The name of the refusal that keeps scheduled experiments from beginning.
         chaos_refused_by: Option<String>,
     },
 }
 
-/// 1. Observe the resource, its objects and its members (the host), and hold that against our own last writes.
-/// 2. Validate: from here on no value can be bad (pure).
-/// 3. Decide the stage, the actions and what to say (pure).
-/// 4. Tell what is about to be done and what is not: nobody would hear of an act after which this process dies.
-/// 5. Build the stage's objects (pure, infallible) and apply them in order (the host).
-/// 6. Act, one effect after another; the first that fails is the last (the host).
-/// 7. Apply the rules by which people are told. A resource is repaired whether or not that can be done.
-/// 8. Last, write the status, which only applied objects can give whole. What failed keeps nobody from seeing how things
-///    stand.
+/// Reconciles one resource.
+///
+/// 1. Observe the resource, its objects and its members, and compare them with the expectations.
+/// 2. Validate the spec (pure).
+/// 3. Decide the stage, the actions and the status (pure).
+/// 4. Emit events before acting, so that they are not lost if the process dies after an action.
+/// 5. Build the stage's objects (pure, infallible) and apply them in order.
+/// 6. Execute the actions in order, stopping at the first failure.
+/// 7. Apply the Prometheus rules. A failure here does not block repairs.
+/// 8. Write the status last, because it depends on the applied objects. It is written even after a failure.
 ///
 /// # Errors
 /// The first failure of the host; call again after a pause.
@@ -75,7 +76,7 @@ pub async fn reconcile<H: Host>(
     if let Err(failure) = &done {
         let refused: Vec<_> = failure.event().into_iter().collect();
         tell(host, memory, &refused).await;
-        // It is tried again, and told again when it is something else.
+        // Retries repeat these events only if they change.
         lasting.extend(decision.events.iter().cloned().chain(refused));
     }
     let rules = watch(host, memory, &*desired, &decision).await;
@@ -130,7 +131,7 @@ async fn carry_out<H: Host>(
     Ok(applied)
 }
 
-/// Says in the status what only a person can mend; other failures pass.
+/// Sets the conditions for errors that only the user can fix. Other errors are transient.
 fn blame(status: &mut Status, resource: &Value, failure: &Failure, now: Timestamp) {
     if matches!(failure, Failure::Refused(_)) {
         return;
@@ -141,12 +142,12 @@ fn blame(status: &mut Status, resource: &Value, failure: &Failure, now: Timestam
     else {
         return;
     };
-    // In the conditions of before, so that the time of transition is theirs.
+    // Update the stored conditions, to preserve their transition times.
     let before = resource["status"]["conditions"].clone();
     let mut conditions = serde_json::from_value(before).unwrap_or_default();
     let generation = resource["metadata"]["generation"].as_i64();
     for told in &mut status.conditions {
-        // What serves is Ready nevertheless; where it is not, this is why, and what a table shows.
+        // A serving resource stays Ready. Otherwise this error becomes the reason that `kubectl get` shows.
         let (type_, holds) = match told.type_.as_str() {
             "Degraded" => (ConditionType::Degraded, true),
             "Ready" if told.status == "False" => (ConditionType::Ready, false),
@@ -185,7 +186,7 @@ async fn report<H: Host>(
     Ok(is_current)
 }
 
-/// Where nothing is to be applied, what was observed stands for it: a paused resource still reports.
+/// Applies the stage. Without one, returns the observed objects, so that a paused resource still reports status.
 async fn apply<H: Host>(
     host: &mut H,
     memory: &mut Memory,
@@ -211,7 +212,7 @@ async fn apply<H: Host>(
     Ok(Objects::applied(applied))
 }
 
-/// Whatever comes of it, it is tried again: nothing else waits for it.
+/// Applies the Prometheus rules if they are due. A failure is retried and blocks nothing else.
 async fn watch<H: Host>(
     host: &mut H,
     memory: &mut Memory,
@@ -231,7 +232,7 @@ async fn watch<H: Host>(
     Ok(())
 }
 
-/// Events are for people: one that is lost is no reason to stop.
+/// Emits the events that are not ongoing. Events are best effort, so errors are ignored.
 async fn tell<H: Host>(host: &mut H, memory: &Memory, events: &[Event]) {
     for event in events.iter().filter(|event| memory.is_news(event)) {
         let _ = host.emit(event).await;
@@ -405,7 +406,7 @@ mod tests {
         fn finish(&self, _: &Objects<Applied>, _: &mut Status) {}
     }
 
-    /// What it was asked to do, in order; acts come to this.
+    /// A host that records its calls in order, and returns `action_result` for every action.
     struct Notes {
         done: Vec<&'static str>,
         comes_to: Result<(), Failure>,

@@ -1,5 +1,5 @@
-//! What a host is asked to do, one effect at a time. Each is safe to repeat, and safe when it comes late: a
-//! deletion names a UID, a change of membership the configuration that it was decided on.
+//! Actions: the side effects that a host executes, one at a time. Each is idempotent and safe when delayed: a deletion
+//! names a UID, and a membership change names the configuration that it was decided on.
 
 use std::collections::BTreeMap;
 
@@ -8,67 +8,66 @@ use serde::Serialize;
 
 use crate::pool::Member;
 
-/// One effect on the world beside the application of objects and the writing of status.
+/// A side effect other than applying objects and writing status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub enum Action {
-    /// Says on a claim whose it is, so that it can speak for the group when nobody else does.
+    /// Annotates a claim with its group membership, which is then known even if no member responds.
     MarkClaim {
         /// The claim's name.
         name: String,
-        /// The claim that was seen; nothing is done to another.
+        /// Precondition: the observed claim's UID.
         uid: String,
         /// Annotations to set; others stay.
         annotations: BTreeMap<String, String>,
-        /// Whether the claim goes when the resource goes (an owner reference to the resource, the only one).
+        /// Whether the claim gets the resource as its only owner reference, and is garbage-collected with it.
         owned: bool,
     },
-    /// Asks for a larger volume.
+    /// Requests a volume expansion.
     GrowClaim {
         /// The claim's name.
         name: String,
-        /// The claim that was seen; nothing is done to another.
+        /// Precondition: the observed claim's UID.
         uid: String,
-        /// The size to request, more than it requests now.
+        /// The new size, larger than the current request.
         size: String,
     },
-    /// Makes the resource an owner of a pod, beside its controller, or no longer: a pod without a StatefulSet would
-    /// outlive the resource otherwise.
+    /// Adds or removes the resource as a second owner of a pod. Without it, an orphaned pod would outlive the resource.
     OwnPod {
         /// The pod's name.
         name: String,
-        /// The pod that was seen; nothing is done to another.
+        /// Precondition: the observed pod's UID.
         uid: String,
         /// Whether the resource owns it from now on.
         owned: bool,
     },
-    /// Takes a StatefulSet away and leaves its pods, for the next one of its name to adopt.
+    /// Deletes a StatefulSet and orphans its pods, which the next StatefulSet of that name adopts.
     OrphanSet {
         /// The StatefulSet's name.
         name: String,
-        /// The StatefulSet that was seen; nothing is done to another.
+        /// Precondition: the observed StatefulSet's UID.
         uid: String,
     },
     /// Deletes a claim (and with it the data).
     DeleteClaim {
         /// The claim's name.
         name: String,
-        /// The claim that was seen; nothing is done to another.
+        /// Precondition: the observed claim's UID.
         uid: String,
     },
-    /// Deletes a pod; its StatefulSet makes it anew.
+    /// Deletes a pod, which its StatefulSet recreates.
     DeletePod {
         /// The pod's name.
         name: String,
-        /// The pod that was seen; nothing is done to another.
+        /// Precondition: the observed pod's UID.
         uid: String,
     },
     /// Sends a request to a member's admin listener.
     Ask {
-        /// The pod to ask.
+        /// The pod's name.
         pod: String,
-        /// The pod that was seen; nothing is asked of another.
+        /// Precondition: the observed pod's UID.
         pod_uid: String,
-        /// What to ask.
+        /// The request to send.
         request: MemberRequest,
     },
 }
@@ -96,7 +95,7 @@ impl Action {
         }
     }
 
-    /// The names that [`Action::name`] can give, but for those of requests to members.
+    /// The values of [`Action::name`], except the names of member requests.
     pub const NAMES: [&'static str; 6] = [
         "MarkClaim",
         "GrowClaim",

@@ -1,4 +1,4 @@
-//! The resource by which Argo Rollouts judges, as far as we write and read it.
+//! The parts of Argo Rollouts' `AnalysisRun` that the operator writes and reads.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
@@ -6,11 +6,11 @@ use serde_json::Value;
 
 use crate::foreign::foreign;
 
-/// The label by which a controller of Argo Rollouts knows what is for it; one without an id takes only what lacks it.
+/// Label that assigns a run to an Argo Rollouts controller. A controller without an instance ID takes only unlabelled runs.
 pub const INSTANCE_ID: &str = "argo-rollouts.argoproj.io/controller-instance-id";
 
-/// An `AnalysisRun` of Argo Rollouts. It is made once: its status is no resource of its own, so that an apply would take its
-/// controller's word back.
+/// An Argo Rollouts `AnalysisRun`. It is created once and never applied again: its status is not a subresource, so an apply
+/// would erase what the controller wrote.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AnalysisRun {
@@ -25,27 +25,27 @@ pub struct AnalysisRun {
     status: Value,
 }
 
-/// Whether Argo Rollouts can judge revisions.
+/// Whether Argo Rollouts is available for canary analysis.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Argo {
-    /// The API server knows no AnalysisRuns.
+    /// The AnalysisRun CRD is not installed.
     #[default]
     Absent,
-    /// It knows them, and the operator knows no Prometheus that they could ask.
+    /// The CRD is installed, but the operator has no Prometheus that runs could query.
     Blind,
-    /// It can.
+    /// AnalysisRuns can be used.
     Judges {
-        /// The URL of the Prometheus that is asked.
+        /// The URL of the Prometheus to query.
         prometheus: String,
-        /// The id of the controller that is to run them, if it has one.
+        /// The instance ID of the controller that executes the runs, if it has one.
         instance: Option<String>,
-        /// The run that the resource's status names, if it was made.
+        /// The run named in the resource's status, if it exists.
         run: Option<Box<AnalysisRun>>,
     },
 }
 
 impl Argo {
-    /// What is known before a run was made: whether the API server knows them, whom they can ask, and who runs them.
+    /// The availability, without a run. `is_known` is whether the CRD is installed.
     pub fn of(is_known: bool, prometheus: Option<String>, instance: Option<String>) -> Self {
         match (is_known, prometheus) {
             (false, _) => Argo::Absent,
@@ -58,7 +58,7 @@ impl Argo {
         }
     }
 
-    /// The same with the run that was found.
+    /// Attaches the observed run.
     #[must_use]
     pub fn with(mut self, found: Option<AnalysisRun>) -> Self {
         if let Argo::Judges { run, .. } = &mut self {
@@ -68,7 +68,7 @@ impl Argo {
     }
 }
 
-/// The name of the run that judges a revision of this resource now.
+/// The name of the run that is analysing a revision of this resource.
 pub fn analysis_run(resource: &Value) -> Option<&str> {
     let progress = &resource["status"]["rollout"]["progress"];
     let name = progress["analysisRun"].as_str()?;
@@ -78,7 +78,7 @@ pub fn analysis_run(resource: &Value) -> Option<&str> {
 foreign!(AnalysisRun: "argoproj.io", "v1alpha1", "analysisruns");
 
 impl AnalysisRun {
-    /// With this spec; nobody has judged yet.
+    /// A run with an empty status.
     pub(crate) fn new(metadata: ObjectMeta, spec: Value) -> Self {
         Self {
             api_version: api_version(),
@@ -89,17 +89,17 @@ impl AnalysisRun {
         }
     }
 
-    /// What its controller says of it, as `Running`; nothing at first.
+    /// `status.phase`, such as `Running`. Empty until the controller sets it.
     pub(crate) fn phase(&self) -> &str {
         self.status["phase"].as_str().unwrap_or_default()
     }
 
-    /// What its controller says beside that.
+    /// `status.message`.
     pub(crate) fn message(&self) -> &str {
         self.status["message"].as_str().unwrap_or_default()
     }
 
-    /// The metrics that have this phase, each with the last number that was measured.
+    /// The metrics in this phase, each with its last measured value.
     pub(crate) fn metrics(&self, phase: &str) -> impl Iterator<Item = (&str, Option<f64>)> {
         let results = self.status["metricResults"].as_array();
         let such = results.into_iter().flatten();

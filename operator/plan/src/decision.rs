@@ -1,4 +1,4 @@
-//! What `decide` answers.
+//! The result of `decide`: objects to apply, actions, refusals, events and status.
 
 use std::time::Duration;
 
@@ -8,37 +8,36 @@ use sha2::{Digest, Sha256};
 use crate::digest::short;
 use crate::{Action, AnalysisRun, Refusal, Stage};
 
-/// What to do now, and what to say about it.
+/// What one reconcile does and reports.
 #[derive(Clone, Debug)]
 pub struct Decision<S> {
-    /// The objects to apply, as a stage for `build`; none to leave every object as it is (paused, deleted, or the
-    /// caches are behind).
+    /// The input of `build`. `None` leaves all objects unchanged (paused, terminating, or a stale observation).
     pub stage: Option<Stage>,
-    /// To be carried out after the objects were applied, in this order; the first failure ends the round.
+    /// Executed in order after the objects are applied. The first failure ends the reconcile.
     pub actions: Vec<Action>,
-    /// Made after that if there is none of its name, and never changed. Only of hosts that observed Argo Rollouts.
+    /// A run to create after the actions, unless it exists. Set only if the host observed Argo Rollouts.
     pub analysis: Option<AnalysisRun>,
     /// What was not done and why.
     pub refusals: Vec<Refused>,
-    /// What happened, for people.
+    /// Events to emit.
     pub events: Vec<Event>,
-    /// The kind's status as far as the observation tells it; what the applied objects say is added to it later.
+    /// The status derived from the observation. Fields that depend on applied objects are added later.
     pub status: S,
-    /// When to look again if nothing happens before.
+    /// The requeue delay.
     pub requeue_after: Duration,
 }
 
-/// An act that was not carried out.
+/// An action that a safety check refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Refused {
     /// Why: the reason of a condition and an event, and the label of a metric.
     pub refusal: Refusal,
-    /// In words: what was refused, on which member, and what it waits for.
+    /// What was refused, on which member, and what it waits for.
     pub message: String,
 }
 
 impl Refused {
-    /// How people hear of it.
+    /// The event that reports this refusal.
     #[must_use]
     pub fn event(&self) -> Event {
         Event {
@@ -49,20 +48,19 @@ impl Refused {
     }
 }
 
-/// Something that people should hear of.
+/// A Kubernetes event about the resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Event {
-    /// Whether it needs attention.
+    /// Whether the type is `Warning` instead of `Normal`.
     pub warning: bool,
     /// In CamelCase, stable.
     pub reason: &'static str,
-    /// In words.
+    /// The human-readable message.
     pub message: String,
 }
 
 impl Event {
-    /// What the object of this event is called, of the resource `about`: what happens again is counted in the same
-    /// object, and what says something else is another.
+    /// The Event object's name for the resource `about`. Repeats of the same reason and message share one object.
     #[must_use]
     pub fn name(&self, about: &str, uid: &str) -> String {
         let mut digest = Sha256::new();
@@ -75,7 +73,7 @@ impl Event {
 }
 
 impl<S> Decision<S> {
-    /// The same with the status made something else.
+    /// Converts the status.
     pub fn map<T>(self, status: impl FnOnce(S) -> T) -> Decision<T> {
         Decision {
             stage: self.stage,

@@ -1,8 +1,8 @@
-//! Names for contents: the same content has the same name, whoever made it.
+//! Short content hashes.
 
 use sha2::{Digest, Sha256};
 
-/// The first 8 bytes in hexadecimal digits: enough where a chance equal is harmless.
+/// The first 8 bytes in hex. Use it only where a collision is harmless.
 pub(crate) fn short(digest: Sha256) -> String {
     let bytes = digest.finalize();
     bytes

@@ -1,6 +1,6 @@
-//! Resources that others define: what the API server and Kubernetes' types want to know of one.
+//! Trait implementations for third-party custom resources.
 
-/// Says it of a type with `api_version`, `kind` and `metadata`.
+/// Implements `k8s_openapi::Resource` and `Metadata` for a type with `api_version`, `kind` and `metadata` fields.
 macro_rules! foreign {
     ($name:ident: $group:literal, $version:literal, $plural:literal) => {
         impl k8s_openapi::Resource for $name {

@@ -1,5 +1,5 @@
-//! A kind is a folder, not a fork: what differs between kinds stands behind [`Kind`], and hosts, cli and generators
-//! go through the registry [`kinds`](crate::kinds).
+//! The [`Kind`] trait, which holds everything that differs between kinds, and its type-erased forms. Hosts, the CLI and
+//! generators reach kinds through the registry, [`kinds`](crate::kinds).
 
 pub mod cache;
 pub mod commit_log;
@@ -41,23 +41,23 @@ pub trait Kind: Send + Sync + 'static {
         + DeserializeOwned
         + Send
         + Sync;
-    /// The spec in types that cannot hold a bad value.
+    /// The validated spec.
     type Valid: Send + Sync;
-    /// What is reported.
+    /// The resource's status.
     type Status: KindStatus;
-    /// How its objects are marked.
+    /// The names and labels of its objects.
     const NAMES: KindNames;
     /// The name of the members' binary, which an image has on its PATH.
     const BINARY: &'static str;
     /// Its pools; the first is the one that `kubectl scale` scales.
     const POOLS: &'static [PoolName];
-    /// Fields of the status, at any depth, that move all the time: a change of these alone is seldom written.
+    /// Status fields, at any depth, that change constantly. Writes that change only these are rate-limited.
     const VOLATILE: &'static [&'static str];
-    /// What may be refused.
+    /// The refusals that this kind can report.
     const REFUSALS: &'static [Refusal];
     /// The names of requests to members.
     const REQUESTS: &'static [&'static str];
-    /// What the suites over all kinds ask of it.
+    /// The fixture for tests that run over all kinds.
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example;
 
@@ -68,35 +68,34 @@ pub trait Kind: Send + Sync + 'static {
     /// Records in the status what the objects of an earlier release imply for this resource. Hosts call it on every
     /// observation, before anything else reads the resource.
     fn migrate(_resource: &mut Value, _objects: StoredObjects<'_>) {}
-    /// Checks the whole resource, and says everything that is wrong with it at once.
+    /// Validates the resource and returns all errors at once.
     fn validate(resource: &Self::Resource, env: &Env) -> Result<Self::Valid, Vec<Invalid>>;
-    /// What a change of a living resource may not do: the CRD's transition rules, for a host without API server.
+    /// Checks the CRD's transition rules, for a host without an API server.
     fn unchangeable(old: &Self::Resource, new: &Self::Resource) -> Result<(), Vec<Invalid>>;
     /// The pools that a spec asks for, in the order of [`Kind::POOLS`].
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
-    /// Who of the first pool votes; none where its members form no group.
+    /// Which members of the first pool vote. `None` if they form no Raft group.
     fn voters(valid: &Self::Valid) -> Option<Voters>;
-    /// What members show that only this kind has, once they did what only it is asked for (a request's path and body); before any
-    /// such request, without one. None of a request that is none of its own.
+    /// For fake members: the kind-specific status after a kind-specific request (path and body), or the initial one for `None`.
+    /// Returns `None` for a request that does not belong to this kind.
     fn own(_asked: Option<(&str, &Value)>) -> Option<Value> {
         None
     }
-    /// The classes of requests, as its members count them: objectives are made of these.
+    /// The request classes that members count. SLOs are defined per class.
     fn classes() -> Vec<Class>;
     /// The kind's own part of its dashboard.
     fn panels() -> KindPanels;
-    /// What else people should know of, beside what every kind has.
+    /// The kind's alerts, in addition to the common ones.
     fn alarms(valid: &Self::Valid) -> Vec<Alarm>;
-    /// What to do now. Pure.
+    /// Decides the next step. Pure.
     fn decide(
         desired: &Desired<Self>,
         observed: &Observed,
         now: Timestamp,
     ) -> Decision<Self::Status>;
-    /// What an observation tells whatever the spec is, written into the status. The pools are in the order of
-    /// [`Kind::POOLS`].
+    /// Writes the status fields that depend only on the observation. The pools are in the order of [`Kind::POOLS`].
     fn report(resource: &Self::Resource, pools: &[&Census<'_>], status: &mut Self::Status);
-    /// Commands that try a ready resource out at one of its client endpoints, for people to copy.
+    /// Example commands that use a ready resource at one of its client endpoints.
     fn try_next(resource: &Self::Resource, endpoint: &str) -> Vec<String>;
     /// The Secret with the members' certificates.
     fn certificates(resource: &Self::Resource) -> Option<&str>;
@@ -113,13 +112,13 @@ pub struct StoredObjects<'a> {
 
 /// The status of a kind.
 pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'static {
-    /// What every kind says.
+    /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
-    /// Takes back what only somebody who looked can know.
+    /// Clears the fields that are valid only while an operator observes the members.
     fn unlearn(&mut self);
 }
 
-/// Of a kind that has nothing of its own to say.
+/// For kinds without status fields of their own.
 impl KindStatus for Status {
     fn common(&mut self) -> &mut Status {
         self
@@ -130,9 +129,9 @@ impl KindStatus for Status {
 
 /// A status whose type was erased.
 pub trait AnyStatus: Debug + Send + Sync {
-    /// What every kind says.
+    /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
-    /// As it is written.
+    /// The status as JSON.
     fn json(&self) -> Value;
 }
 
@@ -146,24 +145,24 @@ impl<S: KindStatus> AnyStatus for S {
     }
 }
 
-/// A resource and what its spec means.
+/// The desired state: a resource with its validated spec.
 #[derive(Clone, Debug)]
 pub struct Desired<K: Kind + ?Sized> {
     /// The resource as the host has it, with its metadata and status.
     pub resource: K::Resource,
-    /// Its spec, checked.
+    /// The validated spec.
     pub valid: K::Valid,
     /// The pools that it asks for.
     pub pools: Vec<Pool>,
-    /// What it was checked against.
+    /// The environment that it was validated against.
     pub env: Env,
 }
 
 impl<K: Kind + ?Sized> Desired<K> {
-    /// A resource whose spec can be carried out.
+    /// Validates a resource.
     ///
     /// # Errors
-    /// Everything that is wrong with it.
+    /// All validation errors.
     pub fn of(resource: K::Resource, env: &Env) -> Result<Self, Vec<Invalid>> {
         let valid = K::validate(&resource, env)?;
         Ok(Desired {
@@ -174,7 +173,7 @@ impl<K: Kind + ?Sized> Desired<K> {
         })
     }
 
-    /// Those that the spec asks for; or, where that was taken back, those that ran before.
+    /// The pools of the spec, or those of the stable spec after a rollback.
     fn pools(resource: &K::Resource, valid: &K::Valid, env: &Env) -> Vec<Pool> {
         let mut pools = K::pools(valid);
         let mut status = resource.status().cloned();
@@ -205,8 +204,8 @@ impl<K: Kind + ?Sized> Desired<K> {
         pools
     }
 
-    /// Those that an earlier spec asked for; none where it can be read no more, or something came since that cannot be taken
-    /// back (clients may have used it). Volumes stay as they are.
+    /// The pools of an earlier spec, with the current storage. `None` if that spec no longer parses, or if an irreversible
+    /// change was made since (clients may depend on it).
     fn pools_before(resource: &K::Resource, spec: &str, env: &Env) -> Option<Vec<Pool>> {
         let mut before = serde_json::to_value(resource).ok()?;
         let storage = before["spec"].get("storage").cloned();
@@ -219,7 +218,7 @@ impl<K: Kind + ?Sized> Desired<K> {
         Some(K::pools(&K::validate(&before, env).ok()?))
     }
 
-    /// Keeps the spec with which the resource came to be as specified: it is what an upgrade goes back to.
+    /// Records the spec once the resource is Ready. A rollback returns to it.
     fn keep_spec(&self, status: &mut Status) {
         let ready = condition(&status.conditions, ConditionType::Ready);
         if ready.is_some_and(|ready| ready.status == "True") {
@@ -228,8 +227,8 @@ impl<K: Kind + ?Sized> Desired<K> {
         }
     }
 
-    /// The objects of a stage. Pure, and cannot fail: what could was checked. A pool that the stage does not name is built
-    /// as specified: `decide` names them all.
+    /// Builds the objects of a stage. Pure and infallible, because the spec is validated. A pool missing from the stage is
+    /// built as specified, although `decide` always includes every pool.
     pub fn build(&self, stage: &Stage) -> Objects<Prepared> {
         let objects = self.pools.iter().flat_map(|pool| {
             let specified = pool.specified();
@@ -239,24 +238,24 @@ impl<K: Kind + ?Sized> Desired<K> {
         Objects::prepared(objects.collect())
     }
 
-    /// What it promises, and how it is watched.
+    /// The resource's SLOs, alerts and dashboard.
     pub fn slo(&self) -> Slo {
         Slo::of(&self.pools, K::classes(), K::alarms(&self.valid), K::panels)
     }
 }
 
-/// Why a resource cannot be worked on.
+/// Why a resource cannot be reconciled.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Rejected {
-    /// It is not of the schema; nothing can be written to it.
+    /// It does not match the schema, so no status can be written.
     #[error("the resource does not follow its schema: {0}")]
     Schema(String),
-    /// It is of the schema, but cannot be carried out.
+    /// It matches the schema but fails validation.
     #[error("the resource is invalid: {}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))]
     Invalid(Vec<Invalid>),
 }
 
-/// How a kind is called.
+/// The API names of a kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Names {
     /// As `RaftCluster`.
@@ -271,13 +270,13 @@ pub struct Names {
     pub short: Vec<String>,
 }
 
-/// A kind whose types were erased, for the registry.
+/// A type-erased kind, for the registry.
 pub trait AnyKind: Send + Sync {
-    /// How it is called.
+    /// The API names.
     fn names(&self) -> &Names;
-    /// The definition of its resource.
+    /// The CRD.
     fn crd(&self) -> CustomResourceDefinition;
-    /// How its objects are marked.
+    /// See [`Kind::NAMES`].
     fn marks(&self) -> KindNames;
     /// What the StatefulSets of a new resource of this name are called, in the order of [`Kind::POOLS`].
     fn sets(&self, resource: &str) -> Vec<String>;
@@ -288,7 +287,7 @@ pub trait AnyKind: Send + Sync {
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>);
     /// Reads and checks a resource.
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected>;
-    /// The status of a resource that was refused, where what runs goes on running; none for what is not of the schema.
+    /// The status of an invalid resource, whose pods keep running. `None` if it does not match the schema.
     fn invalid(
         &self,
         resource: &Value,
@@ -296,15 +295,15 @@ pub trait AnyKind: Send + Sync {
         observed: &Observed,
         now: Timestamp,
     ) -> Option<Box<dyn AnyStatus>>;
-    /// See [`Kind::unchangeable`]; both were validated.
+    /// See [`Kind::validate_update`]. Both resources are valid.
     fn unchangeable(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>>;
-    /// See [`Kind::own`].
+    /// See [`Kind::fake_kind_status`].
     fn own(&self, asked: Option<(&str, &Value)>) -> Option<Value>;
-    /// See [`Kind::try_next`].
+    /// See [`Kind::example_commands`].
     fn try_next(&self, resource: &Value, endpoint: &str) -> Vec<String>;
-    /// See [`Kind::certificates`].
+    /// See [`Kind::tls_secret_name`].
     fn certificates(&self, resource: &Value) -> Option<String>;
-    /// The status without what only somebody who looked can know.
+    /// The status after [`KindStatus::clear_observed`].
     fn unlearned(&self, status: &Value) -> Value;
     /// See [`Kind::VOLATILE`].
     fn volatile(&self) -> &'static [&'static str];
@@ -323,7 +322,7 @@ impl fmt::Debug for dyn AnyKind {
     }
 }
 
-/// A checked resource whose types were erased.
+/// A type-erased [`Desired`].
 pub trait AnyDesired: Send + Sync {
     /// The resource's metadata.
     fn metadata(&self) -> &ObjectMeta;
@@ -337,19 +336,19 @@ pub trait AnyDesired: Send + Sync {
     fn build(&self, stage: &Stage) -> Objects<Prepared>;
     /// See [`Desired::slo`].
     fn slo(&self) -> Slo;
-    /// Adds what the applied objects tell.
+    /// Adds the status fields that depend on the applied objects.
     fn finish(&self, applied: &Objects<Applied>, status: &mut Status);
 }
 
-/// A kind whose types are to be erased.
+/// Adapts a [`Kind`] to [`AnyKind`].
 pub struct Erased<K> {
     kind: PhantomData<K>,
-    /// To ask for them is to make a whole schema; hosts ask all the time.
+    /// Cached, because computing them generates the whole schema and hosts need them often.
     names: OnceLock<Names>,
 }
 
 impl<K> Erased<K> {
-    /// It costs nothing yet.
+    /// Creates the adapter. The names are computed on first use.
     pub const fn new() -> Self {
         Self {
             kind: PhantomData,
@@ -456,7 +455,7 @@ where
     fn unchangeable(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>> {
         match (read::<K>(old), read::<K>(new)) {
             (Some(old), Some(new)) => K::unchangeable(&old, &new),
-            // What an older schema let in can only be mended.
+            // Allow any update of a resource that only an older schema accepted, so that it can be fixed.
             _ => Ok(()),
         }
     }

@@ -10,8 +10,7 @@ use serde_json::Value;
 
 use crate::PrometheusRule;
 
-/// An object that the operator owns. The order of the variants is the order of application: what a pod mounts or
-/// runs as exists before the StatefulSet that makes the pod.
+/// An object that the operator owns. Variants are in apply order: what a pod mounts or runs as exists before its StatefulSet.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 #[expect(clippy::large_enum_variant, reason = "seven of them exist at a time")]
@@ -20,20 +19,20 @@ pub enum Object {
     ServiceAccount(ServiceAccount),
     /// The members' configuration files.
     ConfigMap(ConfigMap),
-    /// The headless Service of the peers, or the clients' one.
+    /// The headless peer Service, or the client Service.
     Service(Service),
-    /// Who may talk to whom.
+    /// Ingress rules for the members.
     NetworkPolicy(NetworkPolicy),
     /// How many members may be evicted.
     PodDisruptionBudget(PodDisruptionBudget),
     /// The members.
     StatefulSet(StatefulSet),
-    /// How Prometheus watches them.
+    /// Recording and alerting rules.
     PrometheusRule(PrometheusRule),
 }
 
 impl Object {
-    /// Reads an object that says its kind; none if that is none of ours.
+    /// Parses an object by its `kind`. `None` for other kinds.
     pub fn of(value: Value) -> Option<Self> {
         fn parse<T: for<'de> Deserialize<'de>>(
             value: Value,
@@ -84,7 +83,7 @@ impl Object {
         self.metadata().name.as_deref().unwrap_or_default()
     }
 
-    /// Its place in the order of application.
+    /// Its position in the apply order.
     pub fn order(&self) -> u8 {
         match self {
             Object::ServiceAccount(_) => 0,

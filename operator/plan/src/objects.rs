@@ -1,5 +1,5 @@
-//! Objects in their two states. A status can only be computed from applied ones, so that no status ever speaks of
-//! objects that exist on paper alone.
+//! Typestate for prepared and applied objects. Status is computed only from applied ones, so it never describes objects
+//! that do not exist.
 
 use std::marker::PhantomData;
 
@@ -17,7 +17,7 @@ pub enum Prepared {}
 #[derive(Clone, Copy, Debug)]
 pub enum Applied {}
 
-/// The objects of one resource, in the order of application.
+/// The objects of one resource, in apply order.
 #[derive(Clone, Debug)]
 pub struct Objects<State> {
     items: Vec<Object>,
@@ -25,7 +25,7 @@ pub struct Objects<State> {
 }
 
 impl Objects<Prepared> {
-    /// What `build` made. Each StatefulSet is marked with its template's digest, see [`template_digest`].
+    /// Sorts the built objects, and annotates each StatefulSet with its [`template_digest`].
     pub fn prepared(mut items: Vec<Object>) -> Self {
         items.sort_by_key(Object::order);
         for item in &mut items {
@@ -47,9 +47,8 @@ impl Objects<Prepared> {
 /// Annotation of a StatefulSet: the digest of the pod template that it was last applied with.
 pub const TEMPLATE_DIGEST: &str = "quorate.dev/template-digest";
 
-/// A digest of a StatefulSet's pod template as built. It tells whether a living set carries the wanted template, where
-/// a comparison could not: API servers fill in defaults, and a new operator may build another template for the same
-/// spec.
+/// A digest of a StatefulSet's pod template as built. It shows whether a live StatefulSet has the desired template.
+/// A direct comparison cannot: API servers fill in defaults, and a new operator may build another template for the same spec.
 pub fn template_digest(set: &StatefulSet) -> String {
     let template = set.spec.as_ref().map(|spec| &spec.template);
     let json = serde_json::to_vec(&template).unwrap_or_default();
@@ -57,8 +56,7 @@ pub fn template_digest(set: &StatefulSet) -> String {
 }
 
 impl Objects<Applied> {
-    /// What the host answered to the application of each object, or what it observed where nothing was to be
-    /// applied.
+    /// Wraps the objects that the host returned from apply, or the observed ones if nothing was applied.
     pub fn applied(items: Vec<Object>) -> Self {
         Objects {
             items,
@@ -85,7 +83,7 @@ impl<State> IntoIterator for Objects<State> {
 }
 
 impl<State> Objects<State> {
-    /// The objects in the order of application.
+    /// The objects in apply order.
     pub fn iter(&self) -> std::slice::Iter<'_, Object> {
         self.items.iter()
     }

@@ -1,4 +1,4 @@
-//! What a host saw of one resource's world. Every decision is made on this and on nothing else.
+//! The observed state of one resource. Decisions read nothing else from the cluster.
 
 use std::collections::BTreeMap;
 
@@ -9,33 +9,32 @@ use quorate_wire::{CertificateFault, MemberStatus};
 
 use crate::{Argo, Object};
 
-/// The objects that belong to one resource, and what its members say of themselves.
+/// The objects that belong to one resource, and its members' status.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
     /// The StatefulSets that the resource owns, by name.
     pub stateful_sets: BTreeMap<String, StatefulSet>,
-    /// The pods that those StatefulSets own, or the resource itself while their StatefulSet is made anew, by name.
+    /// Pods by name: those that the StatefulSets own, or that the resource owns while a StatefulSet is recreated.
     pub pods: BTreeMap<String, Pod>,
-    /// The claims of those pods by name: those of ordinals that are gone and of earlier resources of the same
-    /// name too, found by the instance label and not by owner, because nobody else remembers them.
+    /// Claims by name, including those of scaled-in ordinals and of earlier resources with the same name. They are selected
+    /// by the instance label, because they may have no owner reference.
     pub claims: BTreeMap<String, PersistentVolumeClaim>,
     /// Everything else that the resource owns.
     pub objects: Vec<Object>,
-    /// Why the StatefulSet's controller could not make a missing pod, in the words of whoever refused it (a quota, an
-    /// admission plugin), by the StatefulSet's name.
+    /// By StatefulSet name: why its controller could not create a pod (a quota, an admission plugin).
     pub denials: BTreeMap<String, String>,
     /// What is wrong with the Secret that holds the members' certificates.
     pub secret: Option<CertificateFault>,
     /// The error budget. `None` if no Prometheus is configured, or if it has no series for this resource.
     pub budget: Option<Budget>,
-    /// What each pod's member answered, by the pod's name.
+    /// Each member's status response, by pod name.
     pub members: BTreeMap<String, Answer>,
-    /// What members show Prometheus, by the pod's name: asked for only while a revision is analysed.
+    /// Each member's Prometheus metrics text, by pod name. Scraped only during canary analysis.
     pub shown: BTreeMap<String, String>,
-    /// Whether Argo Rollouts can judge a revision, and what it says of this one.
+    /// Whether Argo Rollouts is available, and the current AnalysisRun.
     pub argo: Argo,
-    /// Our own writes that this observation does not show yet, in words; the engine fills it in. Nothing disruptive
-    /// is decided on what lies behind our own acts.
+    /// Descriptions of the operator's writes that this observation does not reflect yet, filled in by the engine.
+    /// Nothing disruptive is decided on a stale observation.
     pub behind: Vec<String>,
 }
 
@@ -48,13 +47,13 @@ pub struct Budget {
     pub burns: Option<bool>,
 }
 
-/// A member's answer to `GET /status`.
+/// A member's response to `GET /status`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer {
-    /// The pod that was asked: a pod of the same name that came later is another one.
+    /// The UID of the queried pod, to tell it from a later pod with the same name.
     pub pod_uid: String,
-    /// When the answer came.
+    /// When the response arrived.
     pub at: Timestamp,
-    /// The document, or in words why there is none.
+    /// The status, or the error message.
     pub status: Result<MemberStatus, String>,
 }

@@ -3,21 +3,21 @@
 quorate_planted::bugs! {
     /// A group is formed though a member or a claim knows one.
     BootstrapIgnoresClaims,
-    /// The founder is chosen anew in each round, and asked before the choice is durable.
+    /// The founder is chosen again in each reconcile, and bootstrapped before the choice is durable.
     BootstrapWithoutIntent,
-    /// The founder is asked before status says so: another may then be chosen when its disk is lost.
+    /// The founder is bootstrapped before status records it, so a second one may be chosen if its disk is lost.
     AsksBeforeSayingSo,
     /// A member is restarted without asking whether the others are a caught-up quorum.
     RestartIgnoresLag,
     /// The next member is restarted before the last one is back.
     UpgradesTwoAtOnce,
-    /// Scaling in takes the pod away before the group has let go of its member.
+    /// Scale-in deletes the pod before the member is removed from the group.
     ScaleInShrinksFirst,
     /// A learner is promoted before it holds the log.
     PromotesWithoutCatchingUp,
-    /// A member that does not answer is taken for lost.
+    /// An unreachable member is treated as lost.
     RemovesTheUnreachable,
-    /// A damaged member's disk is deleted whatever the others are.
+    /// A damaged member's disk is deleted without checking the quorum.
     WipesWithoutQuorum,
     /// An upgrade goes on while a member is being repaired, and counts it as there.
     RollsBeforeRepair,
@@ -25,33 +25,33 @@ quorate_planted::bugs! {
     NoFence,
     /// An identity that was removed before it was ever reached is added again.
     AddsRemovedIdentity,
-    /// Pods are left without a StatefulSet before the resource owns them: they outlive it.
+    /// Pods are orphaned before the resource owns them, so they outlive it.
     OrphansUnowned,
-    /// The status of a StatefulSet is believed before its controller has seen the latest spec.
+    /// A StatefulSet's status is trusted before its controller has observed the latest generation.
     TrustsUnseenSpec,
-    /// What a pod's predecessor answered is taken for its own.
+    /// The status of a previous pod is attributed to its replacement.
     BelievesEarlierPods,
-    /// A revision that ran is given up as one that never did, since all its members are down.
+    /// A revision that has served is treated as one that never started, because all its members are down.
     GivesUpWhoIsDown,
-    /// What was taken back is forgotten, and runs again.
+    /// A rollback is forgotten, and the failed revision runs again.
     ForgetsTheRejected,
-    /// What is taken back keeps its template: only the partition is raised.
+    /// A rollback only raises the partition and keeps the failed template.
     RaisesThePartitionAlone,
-    /// What is taken back has its template of before, and its pods are left as they are.
+    /// A rollback restores the template but does not replace the pods.
     KeepsTheRejected,
-    /// An analysis judges the members that have not got the new revision.
+    /// Canary analysis evaluates the stable members.
     JudgesTheOthers,
-    /// The way back waits until clients suffer no more.
+    /// A rollback waits until the error budget stops burning.
     BudgetBlocksTheWayBack,
-    /// The group uses what a new revision knows before that is there to stay.
+    /// The feature level is raised before the new revision is promoted.
     RaisesBeforePromotion,
-    /// A member is restarted that has what nobody else has.
+    /// A member is restarted although it holds the only copy of some data.
     RestartsTheNeeded,
 }
 
 #[cfg(feature = "planted-bugs")]
 impl Bug {
-    /// Those that the world of one group does not show, and that of pools does.
+    /// The bugs that only the pool simulation finds, not the single-group one.
     pub const OF_POOLS: [Bug; 9] = [
         Bug::BelievesEarlierPods,
         Bug::GivesUpWhoIsDown,

@@ -1,4 +1,4 @@
-//! What a host reads of a member's pod to reach it.
+//! Addresses and certificate names of members, read from their pods.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -28,8 +28,7 @@ pub(crate) fn named_port(pod: &Pod, name: &str) -> Option<u16> {
     u16::try_from(port.container_port).ok()
 }
 
-/// By which names the members of a resource are called, as their certificate must have them: those of its pods, or of the first
-/// ones where there is none yet.
+/// The DNS names that the members' certificate must cover: those of all pods, or of each pool's first pod if none exists yet.
 pub fn certificate_names(
     kind: &dyn AnyKind,
     resource: &Value,
@@ -59,7 +58,7 @@ pub fn certificate_names(
     }
 }
 
-/// Where a pod's admin listener is, by the name that its certificate has, as HOST:PORT.
+/// The HOST:PORT of a pod's admin listener, with the DNS name that its certificate covers.
 pub fn admin_address(pod: &Pod, cluster_domain: &str) -> Option<String> {
     let spec = pod.spec.as_ref()?;
     let (host, service) = (spec.hostname.as_deref()?, spec.subdomain.as_deref()?);

@@ -1,4 +1,4 @@
-//! The Prometheus operator's resource for rules, as far as we write it.
+//! The Prometheus operator's `PrometheusRule` resource.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::foreign::foreign;
 
-/// A `PrometheusRule` of the Prometheus operator, as far as we write it.
+/// The fields of a `PrometheusRule` that the operator writes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PrometheusRule {
@@ -22,7 +22,6 @@ pub struct PrometheusRule {
 foreign!(PrometheusRule: "monitoring.coreos.com", "v1", "prometheusrules");
 
 impl PrometheusRule {
-    /// With this spec.
     pub(crate) fn new(metadata: ObjectMeta, spec: Value) -> Self {
         Self {
             api_version: api_version(),

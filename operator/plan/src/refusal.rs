@@ -1,27 +1,27 @@
-//! Why a disruptive act is not carried out now.
+//! Refusals: the reasons why a disruptive action is postponed.
 
 use serde::Serialize;
 
 /// The name of a refusal: the reason of a condition and an event, and the label of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
 pub enum Refusal {
-    /// The observation is older than our own last write.
+    /// The observation is older than the operator's last write.
     CachesBehind,
     /// The resource is paused.
     Paused,
     /// A claim holds the data of an earlier resource of the same name.
     ForeignClaim,
-    /// A member or a claim knows the group, so that an empty disk must not make a new one.
+    /// A member or a claim shows that the group exists, so an empty disk must not bootstrap a new one.
     GroupKnown,
-    /// A member has not answered, so that nobody can tell what is on its disk.
+    /// A member has not responded, so the contents of its disk are unknown.
     MemberSilent,
-    /// No member leads, so that there is nobody to ask.
+    /// The group has no leader.
     NoLeader,
     /// A change of membership is not committed yet, or the configuration is joint.
     ChangeInFlight,
     /// The healthy, caught-up voters that remain would be less than a quorum.
     QuorumAtRisk,
-    /// The member leads: leadership is handed over first.
+    /// The member is the leader, and leadership must be transferred first.
     LeaderInPlace,
     /// The learner does not hold enough of the log to vote.
     LearnerBehind,
@@ -31,20 +31,20 @@ pub enum Refusal {
     PreviousNotReady,
     /// An upgrade is under way: scaling waits.
     UpgradeFirst,
-    /// The member says what a restart would interrupt.
+    /// The member reports a restart blocker.
     RestartBlocked,
-    /// The certificates are of no use to a member that starts.
+    /// A restarted member could not use the certificates.
     BadCertificates,
-    /// Others of the pool do not serve.
+    /// Other members of the pool are not serving.
     MembersMissing,
-    /// Clients get so many failures that somebody is paged.
+    /// An error budget burn-rate page is firing.
     BudgetBurns,
     /// A Prometheus is configured but gave no complete answer, so a page may be firing.
     BudgetUnknown,
 }
 
 impl Refusal {
-    /// Those of a pool whose members form a group.
+    /// The refusals of a pool that forms a Raft group.
     pub const OF_GROUPS: [Refusal; 17] = [
         Refusal::CachesBehind,
         Refusal::Paused,
@@ -65,7 +65,7 @@ impl Refusal {
         Refusal::BudgetUnknown,
     ];
 
-    /// Those of a pool of members that are independent of each other.
+    /// The refusals of a pool of independent members.
     pub const OF_POOLS: [Refusal; 12] = [
         Refusal::CachesBehind,
         Refusal::Paused,
@@ -81,7 +81,7 @@ impl Refusal {
         Refusal::BudgetUnknown,
     ];
 
-    /// Those of a kind that has pools of both sorts.
+    /// The refusals of a kind that has both sorts of pool.
     pub const OF_BOTH: [Refusal; 18] = [
         Refusal::CachesBehind,
         Refusal::Paused,
@@ -127,8 +127,8 @@ impl Refusal {
         }
     }
 
-    /// Whether somebody should look. What mostly passes by itself, or was asked for, is told as an everyday event: where
-    /// it lasts, the condition `Degraded` says why.
+    /// Whether the event is a warning. Transient and requested refusals are normal events. If one persists, the `Degraded`
+    /// condition gives the cause.
     pub fn needs_attention(self) -> bool {
         match self {
             Refusal::ForeignClaim

@@ -1,11 +1,11 @@
-//! The kinds that there are.
+//! The registry of kinds.
 
 use crate::kind::{AnyKind, Erased, cache, commit_log, raft_cluster, rate_limiter};
 
-/// Kinds, as a host or a test is handed them.
+/// A list of kinds, as passed to a host or a test.
 pub type Registry = &'static [&'static dyn AnyKind];
 
-/// Every kind there is.
+/// All kinds.
 pub fn kinds() -> Registry {
     static RAFT_CLUSTERS: Erased<raft_cluster::RaftClusters> = Erased::new();
     static CACHES: Erased<cache::Caches> = Erased::new();

@@ -1,4 +1,4 @@
-//! How far a change has come: what `decide` hands to `build` beside the resource itself.
+//! The inputs of `build` besides the resource: the current stage of a change, and the environment.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +14,14 @@ pub struct Stage {
 /// The stage of one StatefulSet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PoolStage {
-    /// How many pods there should be now (a step of a scaling, not always the specified number).
+    /// The replica count for now. During scaling it differs from the specified number.
     pub replicas: i32,
     /// Pods with a lower ordinal stay at, and come back at, the stable revision.
     pub partition: i32,
     /// Which pod template the StatefulSet carries.
     pub template: Template,
-    /// The size that the claim templates of the living StatefulSet ask for. They are immutable, so they keep it when
-    /// the specified size grows: the claims themselves are what is grown. `None` for one that is yet to be made.
+    /// The size in the live StatefulSet's claim templates. They are immutable, so an expansion resizes the claims instead.
+    /// `None` if the StatefulSet does not exist yet.
     pub claim_size: Option<String>,
     /// Leaves the anti-affinity of `spread: Required` out of the template, because the running pods may not satisfy it.
     pub defers_anti_affinity: bool,
@@ -32,19 +32,19 @@ pub struct PoolStage {
 pub enum Template {
     /// The one that the resource asks for now.
     Target,
-    /// The one that ran before (an aborted upgrade), as `status.stable` keeps it.
+    /// The stable one, from `status.stable`, after an aborted upgrade.
     Stable(Release),
 }
 
-/// What a builder must know of its surroundings.
+/// The environment that objects are built for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Env {
     /// The cluster's DNS domain, as `cluster.local`.
     pub cluster_domain: String,
     /// Image of the kind's own binary when the resource names none.
     pub default_image: String,
-    /// Where the operator's pods run, for they must reach the members' admin listeners. `None` when it runs outside:
-    /// its address has no name then, and the admin listeners stay open to whoever has a certificate.
+    /// The operator's namespace, which the NetworkPolicy admits to the admin listeners. `None` if it runs outside the cluster:
+    /// the admin listeners then stay open to any client with a certificate.
     pub operator_namespace: Option<String>,
     /// What runs the pods.
     pub platform: Platform,

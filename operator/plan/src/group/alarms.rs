@@ -1,8 +1,8 @@
-//! What people are told of members that form groups.
+//! Prometheus alerts for Raft groups.
 
 use crate::slo::{Alarm, Series, Severity, When};
 
-/// No member leads a group, which means so much.
+/// Fires when the group has no leader. `impact` describes the effect on clients.
 pub(crate) fn no_leader(impact: &str) -> Alarm {
     Alarm {
         name: "QuorateNoLeader",
@@ -15,7 +15,7 @@ pub(crate) fn no_leader(impact: &str) -> Alarm {
     }
 }
 
-/// A volume is full soon, of which members show how many bytes are free; with fewer than these they serve no more.
+/// Fires when the free bytes are predicted to fall below the minimum that a member needs.
 pub(crate) fn disk_fills(free: Series, least: i64) -> Alarm {
     Alarm {
         name: "QuorateDiskFills",
@@ -28,7 +28,7 @@ pub(crate) fn disk_fills(free: Series, least: i64) -> Alarm {
     }
 }
 
-/// The alarms of a group whose voters may lag by so many entries, and take no writes when fewer bytes are free.
+/// The alerts of a group with this lag bound (entries) and free space reserve (bytes).
 pub(crate) fn alarms(lag_bound: i64, free_space_reserve: i64) -> Vec<Alarm> {
     let free = || Series::of("quorate_group_free_bytes");
     vec![

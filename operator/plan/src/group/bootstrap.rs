@@ -1,5 +1,5 @@
-//! Forming the group: once. The founder is written to status, then to its claim, then status says that it is asked, and
-//! only then it is, so that whoever decides next, with whatever is left of the two, asks nobody else.
+//! Bootstraps the Raft group exactly once. The operator records the founder in status, annotates its claim, records the
+//! request in status, and only then sends it. If either record survives, no later reconcile bootstraps another member.
 
 use quorate_wire::{Bootstrap, GroupRequest, MemberState};
 
@@ -32,7 +32,7 @@ impl<'a> Group<'a> {
                 id: id.unwrap_or_default(),
                 asked: true,
             };
-            // What was published while it was formed reached every pod; from now on they may be lost one by one.
+            // Every pod has the template that was applied during bootstrap. From now on, restarts happen one at a time.
             return founder.written(self, true).and(take_back(view));
         }
         if let Err(refused) = may_populate(view, view.wanted()) {
@@ -49,11 +49,10 @@ impl<'a> Group<'a> {
         })
     }
 
-    /// Nobody was asked yet: as many pods as are wanted, all at the newest revision.
+    /// Before any bootstrap request: creates the desired number of pods, all at the newest revision.
     ///
-    /// Below a partition pods come back at the controller's current revision, which is the very first one until an update
-    /// was complete. It must be one that ran, or an eviction could bring back one that never did; a set without pods makes
-    /// the newest current.
+    /// Pods below the partition return at the StatefulSet's current revision, which is the first one until an update completes.
+    /// That revision must work, or an eviction could bring back a broken one. Scaling to zero makes the newest revision current.
     fn make_pods(&self) -> Step {
         let (view, pool) = (&self.view, self.view.pool.name.name);
         let step = Step::default().partition(pool, 0);
@@ -70,7 +69,7 @@ impl<'a> Group<'a> {
             .and(self.replace_one(is_outdated, words))
     }
 
-    /// The founder may have been asked already, and the group may have grown: no pod is taken away that runs.
+    /// The bootstrap may have happened and the group may have grown, so no running pod is deleted.
     fn keep_pods(&self, founder: Option<&Founder>) -> Step {
         let view = &self.view;
         let step = if self.is_known_to_others(founder) {
@@ -79,7 +78,7 @@ impl<'a> Group<'a> {
             let replicas = view.base(self.floor()).replicas.max(view.wanted());
             Step::default().replicas(view.pool.name.name, replicas)
         };
-        // Without a partition nothing is left behind, but the StatefulSet's controller may wait for it all the same.
+        // With partition 0 no pod is stranded, but the StatefulSet controller may still wait for it.
         let is_given_up = |member: &Member<'a>| {
             is_left_behind(self, member) || (view.partition() == 0 && !view.is_at_update(member))
         };
@@ -96,15 +95,15 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Whether any claim but the founder's knows a group: then it was formed once, and its members are silent now.
+    /// Whether a claim other than the founder's names a group. If so, the group exists and its members are unreachable.
     fn is_known_to_others(&self, founder: Option<&Founder>) -> bool {
         self.view.members.values().any(|member| {
             marks::is_counted(member) && founder.is_none_or(|founder| !founder.marked(member))
         })
     }
 
-    /// One that is there, written to status with nothing done yet: the one whose claim says so already, as that mark must
-    /// not outlive the choice, or that with the lowest ordinal. Takes the place of a founder that was never asked.
+    /// Records an empty member as founder in status, replacing one that never got the request. It prefers a member whose claim
+    /// has the founder annotation, which must not outlive the choice, and then the lowest ordinal.
     fn choose(&self, before: Option<&Founder>) -> Step {
         if let Err(refused) = may_bootstrap(self, before.filter(|founder| !founder.asked)) {
             return Step::attempt(Reason::FORMING, Err(refused), "", None);
@@ -136,7 +135,7 @@ impl<'a> Group<'a> {
             .and(Step::waits(Reason::FORMING, words))
     }
 
-    /// Marks the founder's claim; says in status that the founder is asked; asks it when status and claim say the same.
+    /// Annotates the founder's claim, records the request in status, and sends it once status and claim agree.
     fn found(&self, mut founder: Founder) -> Step {
         let view = &self.view;
         let in_status = self.record.is_some();
@@ -196,8 +195,7 @@ impl<'a> Group<'a> {
     }
 }
 
-/// It may have formed the group before its disk went, and taken writes: nobody but a person may decide that they do
-/// not matter.
+/// The founder may have bootstrapped and accepted writes before its disk was lost. Only the user may discard them.
 fn lost(founder: &str) -> Result<(), Refusing> {
     refuse(
         Refusal::GroupKnown,

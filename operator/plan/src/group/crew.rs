@@ -1,4 +1,4 @@
-//! What its members may be lost for, and what is said of them.
+//! [`MemberSet`] for a Raft group: disruption rules and health.
 
 use quorate_wire::{GroupRequest, MemberState, Part};
 
@@ -15,7 +15,7 @@ impl<'a> Crew<'a> for Group<'a> {
         &self.view
     }
 
-    /// Without a leader the marked claims speak for the group.
+    /// Without a leader, the membership is read from the claims' annotations.
     fn floor(&self) -> i32 {
         let highest = match self.lead {
             Some(_) => self
@@ -39,7 +39,7 @@ impl<'a> Crew<'a> for Group<'a> {
             .any(|(configured, _)| configured == ordinal)
     }
 
-    /// A voter that counts, or a learner that runs; outside the group one that serves.
+    /// A healthy voter, a running learner, or a serving member outside the group.
     fn is_healthy(&self, member: &Member<'a>) -> bool {
         let Some(id) = member.id() else { return false };
         match self.part(id) {
@@ -123,12 +123,12 @@ impl<'a> Crew<'a> for Group<'a> {
         refuse(Refusal::QuorumAtRisk, words)
     }
 
-    /// Leadership is asked about of the leader that a quorum confirms. Where nobody leads, only a restart may help.
+    /// Leadership is read from the quorum-confirmed leader instead. Without a leader, a restart may be the only fix.
     fn judges_itself(&self, blocker: &str) -> bool {
         blocker == "Leader" || self.lead.is_none()
     }
 
-    /// Where all vote, what they have is the log, and the leader knows who has that.
+    /// If all members vote, the log is their only data, and the leader knows who holds it.
     fn vouches_for(&self, member: &Member<'a>) -> bool {
         let pod = self.view.pod_name(member.ordinal);
         let lead = self.lead.as_ref();

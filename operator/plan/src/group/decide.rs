@@ -1,4 +1,4 @@
-//! Kinds of one pool whose members form a group, or serve each by itself: the spec says which.
+//! `decide` for single-pool kinds, whose members form a Raft group or run independently, depending on the spec.
 
 use jiff::Timestamp;
 use kube::core::Resource;
@@ -9,18 +9,18 @@ use super::{Group, GroupSpec, RestartRules, phases};
 use crate::pool::{self, Crew, Independent, Pool, Round, Step, View};
 use crate::{Decision, Desired, Kind, KindStatus, Observed};
 
-/// What a kind does of its own for members that form a group.
+/// Kind-specific hooks into the reconcile of a Raft group.
 pub(crate) struct Own<R> {
-    /// The pool as it is needed now: a member that is to go may still hold something.
+    /// Adjusts the pool, for example to keep a leaving member that still holds data.
     pub pool: fn(&R, &Pool, &View<'_>) -> Pool,
-    /// What comes after the steps of every group, of which the last argument is this time's.
+    /// Runs after the common phases, and receives their step.
     pub then: fn(&R, &Group<'_>, &Step) -> Step,
     /// Replaces the default, [`RestartRules::wait_for_silent_members`].
     pub restarts: Option<fn(&R, &View<'_>) -> RestartRules>,
 }
 
-/// One step towards what is wanted. `spec` is that of the group, if there is one; `record` is where the status has what is known of
-/// its formation.
+/// Decides one step towards the desired state. `spec` describes the group, if there is one. `record` selects the status
+/// field with its bootstrap state.
 pub(crate) fn decide<K: Kind>(
     desired: &Desired<K>,
     observed: &Observed,

@@ -1,4 +1,4 @@
-//! The member that forms the group, as status and claims have it.
+//! The founder: the member that bootstraps the group, as recorded in status and on its claim.
 
 use quorate_api::Formation;
 
@@ -6,16 +6,16 @@ use super::{Group, marks};
 use crate::pool::claims::get;
 use crate::pool::{Member, Step};
 
-/// Who it is, and how far that went.
+/// The founder and the state of its bootstrap.
 pub(super) struct Founder {
     /// Its identity.
     pub id: String,
-    /// It may have been asked: nobody else may be.
+    /// The request may have been sent, so no other member may be bootstrapped.
     pub asked: bool,
 }
 
 impl Founder {
-    /// As status has it; without one, as a claim does, which does not tell whether it was asked.
+    /// Reads the founder from status, else from a claim. A claim does not record the request, so it is assumed sent.
     pub fn of(group: &Group<'_>) -> Option<Self> {
         match &group.record {
             Some(record) => Some(Founder {
@@ -26,8 +26,8 @@ impl Founder {
         }
     }
 
-    /// Whether the marks on a member's claim tell of its choice, or of another that was never asked, and not of a
-    /// group that was formed.
+    /// Whether a claim's annotations come from choosing this founder, or an earlier one that never got the request, and not
+    /// from a bootstrapped group.
     pub fn marked(&self, member: &Member<'_>) -> bool {
         let chosen = get(member, marks::FOUNDER).is_some();
         marks::incarnation(member) == Some(self.id.as_str()) || chosen && !self.asked

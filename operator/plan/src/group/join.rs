@@ -1,5 +1,4 @@
-//! Members without a vote get one: an empty one becomes a learner, a learner that holds the log a voter. One at a
-//! time, the lowest ordinal first.
+//! Adds members one at a time, lowest ordinal first: an empty member becomes a learner, and a caught-up learner a voter.
 
 use quorate_wire::{AddLearner, ChangeMember, GroupRequest, MemberState, Part};
 
@@ -8,7 +7,7 @@ use super::predicates::{may_change, may_promote};
 use crate::pool::{Reason, Step};
 
 impl Group<'_> {
-    /// Lets the next one in.
+    /// Adds or promotes the next member.
     pub fn join(&self) -> Step {
         let Some(lead) = &self.lead else {
             return Step::default();
@@ -18,7 +17,7 @@ impl Group<'_> {
             .configured()
             .find(|(_, member)| member.part == Part::Learner);
         if let Some((ordinal, learner)) = learner {
-            // One beyond the wanted number is let go by scaling, not given a vote.
+            // Scale-in removes a learner beyond the desired size.
             if ordinal >= self.voters() {
                 return Step::default();
             }
@@ -34,7 +33,7 @@ impl Group<'_> {
             let words = format!("{pod} holds the log: it becomes a voter");
             let ask = self.ask_leader(lead, request);
             let step = Step::attempt(Reason::JOINING, allowed, words, ask);
-            // A learner that does not even answer may need the very upgrade that would wait for it.
+            // An unreachable learner may need the upgrade that would otherwise wait for it.
             return match view.member(ordinal).status {
                 Some(_) => step,
                 None => step.yielding(),

@@ -1,4 +1,4 @@
-//! Who leads a group, and what the leader says of the others.
+//! The group's leader and the quorum checks based on its configuration.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use quorate_wire::{ConfigurationStatus, ConfiguredMember, MemberState, Part, Rol
 
 use crate::pool::Census;
 
-/// The leader, and what it says of the others.
+/// The leader and its view of the other members.
 #[derive(Clone, Debug)]
 pub struct Lead<'a> {
     /// The ordinal in its name.
@@ -15,19 +15,18 @@ pub struct Lead<'a> {
     pub id: &'a str,
     /// The term that it leads in.
     pub term: u64,
-    /// The configuration in force, by its account.
+    /// The Raft configuration that it reports.
     pub configuration: &'a ConfigurationStatus,
-    /// The identities of voters that follow this leader, and hold what it has committed, by its own account: with them it
-    /// commits more, whatever else they do not serve yet.
+    /// The voters that follow this leader and that it reports as caught up. They count for commits even if they are not ready.
     pub following: BTreeSet<&'a str>,
     /// Those among them that are ready.
     pub healthy: BTreeSet<&'a str>,
-    /// Those among them that are about to be restarted.
+    /// The members that are about to be restarted.
     pub going: BTreeSet<&'a str>,
 }
 
 impl<'a> Lead<'a> {
-    /// The leader of the highest term, if a quorum of its configuration says in this very observation that it follows.
+    /// The leader with the highest term, if a quorum of its configuration follows it in this observation.
     pub fn of(census: &Census<'a>, number: u64) -> Option<Self> {
         let leading = census
             .members
@@ -102,8 +101,7 @@ impl<'a> Lead<'a> {
         self.suffices(&left, |member| self.counts(&member.id))
     }
 
-    /// Whether the voters that follow would be a quorum of the configuration that a promotion leads to. The learner itself
-    /// counts: it was asked before.
+    /// Whether the following voters would be a quorum after a promotion. The learner counts, because the caller checked it.
     pub fn has_quorum_after_promoting(&self, id: &str) -> bool {
         let mut grown = self.configuration.members.clone();
         for member in grown.iter_mut().filter(|member| member.id == id) {
@@ -113,7 +111,7 @@ impl<'a> Lead<'a> {
         self.suffices(&grown, |member| stays(&member.id) || member.id == id)
     }
 
-    /// Whether the group can count on this identity.
+    /// Whether this voter is healthy and not about to restart.
     pub fn counts(&self, id: &str) -> bool {
         self.healthy.contains(id) && !self.going.contains(id)
     }
@@ -126,12 +124,12 @@ impl<'a> Lead<'a> {
         is_quorum(members, counts)
     }
 
-    /// A change that is not committed yet, or half made.
+    /// Whether the configuration is joint or not committed.
     pub fn is_changing(&self) -> bool {
         self.configuration.joint || !self.configuration.committed
     }
 
-    /// Everyone with a vote.
+    /// All voters.
     pub fn voters(&self) -> impl Iterator<Item = &'a ConfiguredMember> {
         self.configuration
             .members
@@ -139,7 +137,7 @@ impl<'a> Lead<'a> {
             .filter(|member| member.part != Part::Learner)
     }
 
-    /// Why those that are left without this member are too few, by their names.
+    /// Explains, with member names, why there is no quorum without this pod.
     pub fn lacking(&self, pod: &str) -> String {
         let others = self.voters().filter(|voter| voter.name != pod);
         let (left, missing): (Vec<_>, Vec<_>) = others.partition(|voter| self.counts(&voter.id));
@@ -153,12 +151,12 @@ impl<'a> Lead<'a> {
         }
     }
 
-    /// Whether nobody else votes.
+    /// Whether the leader is the only voter.
     pub fn is_alone(&self) -> bool {
         self.voters().count() == 1
     }
 
-    /// Whether the leader holds this learner to be caught up.
+    /// Whether the leader reports this learner as caught up.
     pub fn holds_caught_up(&self, id: &str) -> bool {
         self.configuration
             .members
@@ -167,7 +165,7 @@ impl<'a> Lead<'a> {
     }
 }
 
-/// Whether those who count are more than half of each half of a configuration that has any voters.
+/// Whether the matching voters are a majority in both halves of a possibly joint configuration.
 fn is_quorum(members: &[ConfiguredMember], counts: impl Fn(&ConfiguredMember) -> bool) -> bool {
     [Part::Outgoing, Part::Incoming].into_iter().all(|half| {
         let voters: Vec<_> = members

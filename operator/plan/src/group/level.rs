@@ -1,4 +1,4 @@
-//! New formats and commands come last: as soon as a group uses them, no earlier version can run on its data.
+//! Raises the feature level after an upgrade. It comes last, because earlier versions cannot read the new formats and commands.
 
 use quorate_wire::{GroupRequest, RaiseLevel};
 
@@ -7,7 +7,7 @@ use crate::planted::planted;
 use crate::pool::{Reason, Step};
 
 impl Group<'_> {
-    /// Lets the group use what all members know, once the revision that they run is there to stay.
+    /// Raises the level to the highest that all members support, once their revision is stable.
     pub(super) fn raise(&self) -> Step {
         let Some(lead) = &self.lead else {
             return Step::default();

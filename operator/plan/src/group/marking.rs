@@ -1,4 +1,4 @@
-//! Members' claims are told what the group knows of them.
+//! Records group membership in the annotations of the members' claims.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::pool::claims::{self, get};
 use crate::pool::{Member, Step};
 
 impl<'a> Group<'a> {
-    /// Brings every claim's marks up to date: whose data it holds, and whether it goes with the resource.
+    /// Updates every claim's membership annotations and owner reference.
     pub fn mark(&self) -> Step {
         claims::update(&self.view, |member| {
             let mut annotations = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! A consensus group among a pool's members: all of them vote, or the first few do.
+//! Manages the Raft group of a pool, in which all members or the first few vote.
 
 mod alarms;
 mod bootstrap;

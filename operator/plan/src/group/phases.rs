@@ -1,11 +1,11 @@
-//! What is done for a group that is alone in its resource, in which order.
+//! The order of the reconcile phases for a resource with one Raft group.
 
 use super::Group;
 use crate::pool::{
     Crew, Step, before_all, before_scaling, before_upgrades, claims, pace, rollout, volumes,
 };
 
-/// Formed once; then repaired first, then completed, then upgraded, then scaled. Volumes grow whatever else is under way.
+/// Bootstrap once, then repair, join, upgrade and scale. Volume expansion runs alongside all phases after the bootstrap.
 pub(crate) fn phases(group: &Group<'_>) -> Step {
     let crews: &[&dyn Crew<'_>] = &[group];
     group.form().and_unless_busy(|| {

@@ -1,5 +1,4 @@
-//! What must hold before each act on the group. Every refusal names itself: it becomes a condition, an event and a metric
-//! label.
+//! Safety checks for actions on a Raft group. Each refusal becomes a condition, an event and a metric label.
 
 use quorate_wire::MemberState;
 
@@ -10,8 +9,7 @@ use crate::planted::planted;
 use crate::pool::claims::get;
 use crate::pool::{Member, Refusing, refuse};
 
-/// A group may be formed: whoever could know of one has been asked, and knows none. `founder` is the one that was
-/// chosen already, whose own claim may say so.
+/// Checks that every future voter is empty and that no claim names a group, except that of the chosen `founder`.
 pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Result<(), Refusing> {
     if planted!(BootstrapIgnoresClaims) {
         return Ok(());
@@ -49,7 +47,7 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
     Ok(())
 }
 
-/// The configuration may be changed: somebody leads, and no other change is under way.
+/// Checks that the group has a leader and no membership change in progress.
 pub(super) fn may_change<'g, 'a>(group: &'g Group<'a>) -> Result<&'g Lead<'a>, Refusing> {
     let Some(lead) = &group.lead else {
         return refuse(
@@ -67,7 +65,7 @@ pub(super) fn may_change<'g, 'a>(group: &'g Group<'a>) -> Result<&'g Lead<'a>, R
     Ok(lead)
 }
 
-/// A learner may vote: it holds the log, and with it the voters that count are still a quorum.
+/// Checks that a learner is caught up, and that the group keeps its quorum after the promotion.
 pub(super) fn may_promote(
     group: &Group<'_>,
     member: &Member<'_>,
@@ -120,8 +118,8 @@ pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), R
     Ok(())
 }
 
-/// A voter may be restarted: the others are a quorum without it, and it does not lead. The restart of a group of one is
-/// always allowed, and said aloud by the caller.
+/// Checks that the others are a quorum without this voter, and that it does not lead. A sole voter may always restart,
+/// and the caller reports the outage.
 pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     if group.lead.is_none() && is_alone(group, member) {
         return Ok(());
@@ -152,8 +150,7 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
     Ok(())
 }
 
-/// What is on a member's disk may go, or make way: it is no use to the group, and the others are a healthy quorum without
-/// it.
+/// Checks that a member's damaged data may be deleted or quarantined: the others are a healthy quorum without it.
 pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     if planted!(WipesWithoutQuorum) {
         return Ok(());
@@ -173,7 +170,7 @@ pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Ref
     Ok(())
 }
 
-/// A member's disk may be replaced, with all that is on it.
+/// Checks that a member's whole disk may be replaced, including data outside the Raft log.
 pub(super) fn may_replace_disk(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     may_wipe(group, member)?;
     let Some(beside) = group.spec.beside else {
@@ -186,8 +183,7 @@ pub(super) fn may_replace_disk(group: &Group<'_>, member: &Member<'_>) -> Result
     refuse(Refusal::QuorumAtRisk, words)
 }
 
-/// Whether this is the only member that the group counts on, by the marks on the claims: then nobody else can lead, and
-/// only a restart helps.
+/// Whether the claims show this as the group's only member. No other can lead then, and only a restart helps.
 fn is_alone(group: &Group<'_>, member: &Member<'_>) -> bool {
     let mut counted = group
         .view

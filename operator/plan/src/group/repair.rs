@@ -1,5 +1,5 @@
-//! Repair comes before anything else: an upgrade that waited for a member that only a repair brings back would wait
-//! for ever, and one that did not wait would take the next voter away.
+//! Repairs damaged and lost members. Repair has priority over upgrades: an upgrade would either wait forever for the broken
+//! member, or take a second voter down.
 
 use quorate_wire::{ChangeMember, GroupRequest, MemberState, SetAside};
 
@@ -12,7 +12,7 @@ use crate::pool::repair::{left_behind, one_by_one, restart, wipe};
 use crate::pool::{Crew, Member, Reason, Step};
 
 impl<'a> Group<'a> {
-    /// Members first, then what the configuration says of who is gone.
+    /// Repairs members first, then removes unknown and lost identities from the configuration.
     pub fn repair(&self) -> Step {
         let members = one_by_one(self.view.members.values(), |member| self.mend(member));
         if !members.actions.is_empty() {
@@ -27,7 +27,7 @@ impl<'a> Group<'a> {
 
     fn mend(&self, member: &Member<'a>) -> Step {
         let pod = self.view.pod_name(member.ordinal);
-        // What is beyond the wanted number and in no configuration is about to go anyway.
+        // A member beyond the desired size and outside the configuration is about to be removed anyway.
         let stays = member.ordinal < self.view.wanted() || self.stays(member.ordinal);
         match member.state().filter(|_| stays) {
             Some(MemberState::Damaged) => {
@@ -48,7 +48,7 @@ impl<'a> Group<'a> {
                 let words = format!("{pod} is damaged: {becomes} ({why})");
                 Step::attempt(Reason::REPAIRING, allowed, words, acts)
             }
-            // Its data was set aside; when it starts again it draws a new identity.
+            // Its data is quarantined. It generates a new identity when it restarts.
             Some(MemberState::Removed) => {
                 let words = format!("{pod} starts anew, with what was on its disk set aside");
                 Step::attempt(Reason::REPAIRING, Ok(()), words, restart(member))
@@ -64,14 +64,14 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// An identity that the group asked to be removed is never added again, even if nothing was ever written under it.
+    /// Whether this identity's removal was requested. It is never added again, even if it never wrote anything.
     pub(super) fn is_spent(&self, member: &Member<'_>) -> bool {
         let Some(id) = member.id() else { return false };
         let removed = get(member, marks::REMOVED) == Some(id);
         removed && self.lead.is_some() && self.part(id).is_none() && !planted!(AddsRemovedIdentity)
     }
 
-    /// An identity whose disk now holds another one is gone for good. One that is merely silent is not.
+    /// Removes an identity whose disk now holds another one. An unreachable member is not considered lost.
     fn remove_lost(&self) -> Step {
         let Some(lead) = &self.lead else {
             return Step::default();
@@ -99,7 +99,7 @@ impl<'a> Group<'a> {
         Step::attempt(Reason::REPAIRING, allowed, words, acts)
     }
 
-    /// What another hand added to the group goes, like every other drift.
+    /// Removes a learner that an external change added, like any other drift.
     fn remove_stranger(&self) -> Step {
         let (Some(lead), Some(stranger)) = (&self.lead, self.stranger()) else {
             return Step::default();
@@ -117,8 +117,8 @@ impl<'a> Group<'a> {
         )
     }
 
-    /// Marks the claim, then asks the leader: an operator that dies in between leaves a mark that says nothing as long as
-    /// the identity is in the configuration.
+    /// Annotates the claim, then requests the removal. If the operator dies in between, the annotation has no effect while the
+    /// identity is in the configuration.
     pub(super) fn remove(&self, lead: &Lead<'_>, ordinal: i32, id: &str) -> Vec<Action> {
         let mark = note(&self.view, &self.view.member(ordinal), marks::REMOVED, id);
         mark.into_iter().chain(self.ask_removal(lead, id)).collect()
@@ -135,8 +135,8 @@ impl<'a> Group<'a> {
         self.ask_leader(lead, request)
     }
 
-    /// Asks the damaged member itself, which then says that it is removed. Once per disk: where the data of two identities
-    /// was damaged, no third one is laid on it.
+    /// Asks a damaged member to quarantine its data, after which it reports `Removed`. This happens once per disk: a disk that
+    /// damaged the data of two identities does not get a third.
     fn set_aside(&self, member: &Member<'_>) -> Option<Vec<Action>> {
         let id = member
             .id()
@@ -148,7 +148,7 @@ impl<'a> Group<'a> {
         let request = GroupRequest::SetAside(SetAside {
             incarnation: id.to_owned(),
         });
-        // Only a claim remembers it.
+        // Only a claim can record the quarantine.
         member.claim?;
         let ask = self.ask(member, request)?;
         let mark = note(&self.view, member, marks::SET_ASIDE, id);

@@ -1,5 +1,5 @@
-//! Scaling is a change of membership, one step at a time: out by a pod that becomes a learner and then a voter; in by
-//! a member that the group lets go of before its pod is taken away.
+//! Scaling by single membership changes. A new pod joins as a learner and is promoted. A leaving member is removed from the
+//! group before its pod is deleted.
 
 use quorate_wire::Part;
 
@@ -10,7 +10,7 @@ use crate::planted::planted;
 use crate::pool::{Crew, Loss, Reason, Step, is_idle, may_populate, spares_clients};
 
 impl Group<'_> {
-    /// Two voters can spare none: no restart would ever be allowed before they are one, or three.
+    /// Scales first if there are two voters, because neither could restart without losing the quorum.
     pub fn scale_before_upgrading(&self) -> Step {
         let lead = self.lead.as_ref();
         let cannot_spare = lead.is_some_and(|lead| lead.voters().count() == 2);
@@ -29,7 +29,7 @@ impl Group<'_> {
         let (view, pool) = (&self.view, self.view.pool.name.name);
         let (members, voters, wanted) = (self.floor(), self.voters(), view.wanted());
         if members > voters {
-            // A learner first: nothing joins while it is there, and the last voter may have nobody to hand over to.
+            // Remove learners first: they block joins, and the last voter may have no successor for leadership.
             let learners = self
                 .configured()
                 .filter(|(ordinal, member)| *ordinal >= voters && member.part == Part::Learner);
@@ -48,7 +48,7 @@ impl Group<'_> {
             let step = Step::attempt(Reason::SCALING, allowed, words, None);
             return match is_allowed {
                 false => step,
-                // Before an upgrade it begins with what the others run: the new revision may be one that does not start.
+                // During an upgrade, start at the stable revision. The new one may fail to start.
                 true if view.is_between_revisions() => step
                     .replicas(pool, replicas + 1)
                     .partition(pool, replicas + 1),
@@ -61,14 +61,14 @@ impl Group<'_> {
         Step::default()
     }
 
-    /// Pods that are in no configuration can go as soon as it is certain that they are not, and they hold nothing else.
+    /// Removes pods that are certainly outside the configuration and hold no other data.
     fn let_go(&self, replicas: i32) -> Step {
         let (view, pool, wanted) = (&self.view, self.view.pool.name.name, self.view.wanted());
         let mut beyond = (wanted..replicas).map(|ordinal| view.member(ordinal));
         if let Some(refused) = beyond.find_map(|member| self.may_lose(&member, Loss::Leave).err()) {
             return Step::attempt(Reason::SCALING, Err(refused), "", None);
         }
-        // Once its pod is gone, only its claim's marks tell that nobody counts on it any more.
+        // Once the pod is gone, only its claim's annotations show that the member has left.
         if !self.mark().actions.is_empty() {
             return Step::waits(Reason::SCALING, "waiting to see the claims marked");
         }
@@ -78,7 +78,7 @@ impl Group<'_> {
             .partition(pool, partition)
     }
 
-    /// Leadership off it, then the group lets go of it; its pod goes in a later round, when that is committed.
+    /// Transfers leadership away if needed, then removes the member. Its pod is deleted after the removal commits.
     fn scale_in(&self, ordinal: i32) -> Step {
         if planted!(ScaleInShrinksFirst) {
             let pool = self.view.pool.name.name;
@@ -94,7 +94,7 @@ impl Group<'_> {
             return Step::default();
         };
         let pod = self.view.pod_name(ordinal);
-        // To let a learner go, which never served, is to take back that it was asked for: what it is at is of no use then.
+        // A learner never served, so its restart blockers do not matter.
         let own = match last.part {
             Part::Learner => Ok(()),
             _ => {

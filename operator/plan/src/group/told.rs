@@ -1,4 +1,4 @@
-//! What is said of a group.
+//! Condition messages for a Raft group.
 
 use quorate_wire::MemberState;
 
@@ -42,7 +42,7 @@ fn terminating_leader(group: &Group<'_>) -> Option<String> {
     Some(group.view.pod_name(leader.ordinal))
 }
 
-/// What a person must know where the operator can do nothing.
+/// The message for a group without a leader, with recovery steps if disks were lost.
 fn without_leader(group: &Group<'_>) -> String {
     let view = &group.view;
     // One that has not joined yet has lost nothing.
@@ -94,7 +94,7 @@ pub(super) fn incomplete(group: &Group<'_>) -> Option<Told> {
         .then(|| (Reason::WAITING, "a change is not complete".to_owned()))
 }
 
-/// What a member that answers lacks, to be counted on.
+/// Why a member that responds is not healthy.
 pub(super) fn lacks(group: &Group<'_>, member: &Member<'_>) -> &'static str {
     let said = member.group(group.spec.number);
     if said.is_some_and(|said| said.leader.is_none()) {

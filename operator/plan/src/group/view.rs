@@ -1,4 +1,4 @@
-//! A group, as a kind specifies it and as it was observed.
+//! The specified and the observed state of a Raft group.
 
 use quorate_wire::{ConfiguredMember, GroupRequest, MemberState, Part};
 
@@ -7,12 +7,12 @@ use super::restarts::RestartRules;
 use crate::Action;
 use crate::pool::{Member, Reason, Refusing, Step, View};
 
-/// Who of a pool's members vote.
+/// Which members of a pool vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Voters {
-    /// Everyone.
+    /// All members.
     All,
-    /// Those with the lowest ordinals, so many.
+    /// This many members, from the lowest ordinal.
     First(i32),
 }
 
@@ -23,9 +23,9 @@ pub struct GroupSpec {
     pub number: u64,
     /// Who votes.
     pub voters: Voters,
-    /// How clients get what a member holds that has no leader, as the end of a sentence.
+    /// The end of a sentence that tells the user how to read data from a member without a leader.
     pub salvage: &'static str,
-    /// What else is on the members' disks, and perhaps nowhere else: then only a person replaces one.
+    /// Other data on the members' disks, which may be the only copy. If set, only the user replaces a disk.
     pub beside: Option<&'static str>,
 }
 
@@ -33,9 +33,9 @@ pub struct GroupSpec {
 pub struct Group<'a> {
     pub(super) view: View<'a>,
     pub(super) spec: GroupSpec,
-    /// What status says of its formation.
+    /// The bootstrap state from status.
     pub(super) record: Option<quorate_api::Formation>,
-    /// Confirmed by a quorum of its own configuration, so that it is not one that was deposed.
+    /// Confirmed by a quorum of its own configuration, which rules out a deposed leader.
     pub(super) lead: Option<Lead<'a>>,
     pub(super) restarts: RestartRules,
 }
@@ -45,8 +45,7 @@ impl<'a> Group<'a> {
     pub fn of(view: View<'a>, spec: GroupSpec, record: Option<quorate_api::Formation>) -> Self {
         let mut lead = Lead::of(&view.census, spec.number);
         if let Some(lead) = &mut lead {
-            // Those whose restart is granted and not carried out yet: the StatefulSet's controller may take them away at any
-            // time.
+            // The StatefulSet controller may restart outdated pods at or above the partition at any time.
             let granted = view.members.range(view.partition()..);
             let outdated = granted
                 .map(|(_, member)| member)
@@ -63,19 +62,19 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// The same after a round: what it says of the group's formation stands.
+    /// Applies the step's change to the bootstrap state.
     #[must_use]
     pub fn after(mut self, step: &Step) -> Self {
         self.record = step.group.clone().or(self.record);
         self
     }
 
-    /// What is to be written to status.
+    /// The bootstrap state to write to status.
     pub fn record(&self) -> Option<&quorate_api::Formation> {
         self.record.as_ref()
     }
 
-    /// Who leads.
+    /// The confirmed leader.
     pub fn lead(&self) -> Option<&Lead<'a>> {
         self.lead.as_ref()
     }
@@ -101,15 +100,15 @@ impl<'a> Group<'a> {
             .filter_map(|member| Some((self.view.ordinal(&member.name)?, member)))
     }
 
-    /// The part of an identity in the configuration.
+    /// The role of an identity in the configuration.
     pub(super) fn part(&self, id: &str) -> Option<Part> {
         self.configured()
             .find(|(_, member)| member.id == id)
             .map(|(_, member)| member.part)
     }
 
-    /// A learner that is no member of this cluster: its name is none of ours, it is said to be elsewhere, or nothing
-    /// is left of its pod and never will be. It was added by another hand, and would be waited for for ever.
+    /// A learner added by an external change: its name or address is not of this pool, or its pod is gone for good.
+    /// Unless it is removed, the operator would wait for it forever.
     pub(super) fn stranger(&self) -> Option<&'a ConfiguredMember> {
         let mut members = self
             .lead
@@ -148,7 +147,7 @@ impl<'a> Group<'a> {
         Action::ask(&pod, member, request.into())
     }
 
-    /// Asks the leader to give way, to the healthy voter with the lowest ordinal.
+    /// Transfers leadership to the healthy voter with the lowest ordinal.
     pub(super) fn hand_over(
         &self,
         ordinal: i32,
@@ -158,7 +157,7 @@ impl<'a> Group<'a> {
         let lead = self.lead.as_ref()?;
         let to = self.successor(lead, ordinal).map(str::to_owned);
         if to.is_none() && reason == Reason::UPGRADING {
-            // It is back in a moment: only for good it goes to whoever takes it.
+            // A restart waits for a healthy successor. Only a permanent removal lets the leader choose any.
             return None;
         }
         let request = GroupRequest::TransferLeader(quorate_wire::TransferLeader { to });

@@ -1,4 +1,4 @@
-//! Whether members with a new revision keep what the resource promises.
+//! Canary analysis: checks the members on the new revision against the resource's SLOs.
 
 use std::time::Duration;
 
@@ -12,63 +12,63 @@ use crate::AnalysisRun;
 use crate::planted::planted;
 use crate::slo::{Count, Objective, Series};
 
-/// Fewer answers tell nothing of a revision.
+/// With fewer requests, an analysis is inconclusive.
 pub(super) const LEAST_ANSWERED: u64 = 200;
 
-/// So many of a hundred bytes that it may have a member takes at most: one that takes more soon takes all, and is ended.
+/// A canary that uses more of its memory limit is about to be OOM-killed, and fails the analysis.
 const MOST_OF_MEMORY: u128 = 90;
 
-/// What came of an analysis.
+/// The result of an analysis.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// They do.
+    /// The canaries meet the objectives.
     Keeps,
-    /// They do not, and why.
+    /// They miss an objective, with the reason.
     Breaks(String),
-    /// Nobody can tell, and why.
+    /// The data does not decide, with the reason.
     Unclear(String),
 }
 
-/// For how long it was judged.
+/// The time window of an analysis.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Span {
-    /// So long it is to be.
+    /// The configured length.
     pub wanted: Duration,
-    /// That time has passed.
+    /// The window has ended.
     pub is_over: bool,
-    /// It should have been over for a while.
+    /// The window and its grace period have ended.
     pub is_late: bool,
 }
 
-/// Who judges a revision.
+/// An analysis provider.
 pub(super) trait Analysis {
-    /// What is noted as it begins, on this turn; none where that cannot be known yet.
+    /// The progress to record when the analysis starts. `None` if the baseline is not available yet.
     fn begin(&self, turn: Progress) -> Option<Progress>;
 
-    /// Whether this one began it, and nobody else.
+    /// Whether this provider started the recorded analysis.
     fn has_begun(&self, noted: &Progress) -> bool;
 
-    /// What is to be made for it.
+    /// The AnalysisRun to create, if one is needed and missing.
     fn needs(&self, noted: &Progress, span: Span) -> Option<AnalysisRun>;
 
-    /// What came of it since it was noted. What is evident is said before its time is over.
+    /// The verdict, or `None` while it is open. A clear failure is reported before the window ends.
     fn judge(&self, noted: &Progress, span: Span) -> Option<Verdict>;
 
-    /// Who it is, where that is not to be expected.
+    /// The provider's name for messages, unless it is the default.
     fn judge_is(&self, noted: &Progress) -> Option<String>;
 }
 
-/// By what members have counted themselves: those with the new revision are held against the objectives, and against the others.
+/// Analysis from the members' own counters. Canaries are compared with the objectives and with the stable members.
 pub(super) struct Counters<'p, 'a> {
     pub crews: &'p [&'p dyn Crew<'a>],
     pub course: &'p Course,
-    /// What the others answer depends on the new revision too: then all are judged, and there is nobody to hold them against.
+    /// A canary leads, so every response depends on it. All members are evaluated, and there is no control group.
     pub is_led_by_new: bool,
-    /// AnalysisRuns could not ask anybody.
+    /// Argo Rollouts is installed, but has no Prometheus to query.
     pub in_place_of_argo: bool,
 }
 
-/// Of one objective, by those with the new revision and by the others.
+/// The counts of one objective, for canary and stable members.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sides {
     new: Count,
@@ -76,7 +76,7 @@ struct Sides {
 }
 
 impl Counters<'_, '_> {
-    /// Everyone that shows what it has counted, and whether it has the new revision.
+    /// For each scraped member: its pod name, whether it is a canary, and its counts per objective.
     fn shown(&self) -> Vec<(String, bool, Vec<Count>)> {
         let members = self.crews.iter().flat_map(|crew| {
             let view = crew.view();
@@ -96,7 +96,7 @@ impl Counters<'_, '_> {
     fn sides(&self, since: &[Counted]) -> Vec<Sides> {
         let mut sides = vec![Sides::default(); self.course.objectives.len()];
         for (pod, is_new, counts) in self.shown() {
-            // Who came later has not been counted from its beginning.
+            // A member that appeared later has no baseline.
             let Some(before) = since.iter().find(|counted| counted.member == pod) else {
                 continue;
             };
@@ -116,7 +116,7 @@ impl Counters<'_, '_> {
         sides
     }
 
-    /// Who of those with the new revision takes too much memory, in words, and whether one of the others does too.
+    /// Describes the first canary that uses too much memory, and whether a stable member does too.
     pub fn hunger(&self) -> Option<(String, bool)> {
         let hungry = self.crews.iter().flat_map(|crew| {
             let view = crew.view();
@@ -129,7 +129,7 @@ impl Counters<'_, '_> {
         Some((words, !others.is_empty()))
     }
 
-    /// What they miss of an objective, in words, and whether the others miss as much.
+    /// Describes how the canaries miss an objective, and whether the stable members miss it at least half as often.
     fn fault(&self, objective: &Objective, sides: Sides) -> Option<(String, bool)> {
         let (new, others) = match self.is_led_by_new {
             true => (sides.new.and(sides.others), Count::default()),
@@ -202,12 +202,12 @@ impl Analysis for Counters<'_, '_> {
     fn judge(&self, noted: &Progress, span: Span) -> Option<Verdict> {
         let hunger = self.hunger();
         if let Some((words, false)) = hunger {
-            // Whether anybody asks it or not.
+            // This fails the canary even without traffic.
             return Some(Verdict::Breaks(words));
         }
         let sides = self.sides(&noted.counted);
         let objectives = || self.course.objectives.iter().zip(&sides);
-        // Each class has two objectives, and one of them is of all its requests.
+        // Each class has two objectives. Only one of them covers all its requests.
         let all = objectives().filter(|(objective, _)| objective.is_of_all());
         let answered: u64 = all.map(|(_, sides)| sides.new.requests).sum();
         if answered < LEAST_ANSWERED {
@@ -229,7 +229,7 @@ impl Analysis for Counters<'_, '_> {
     }
 }
 
-/// What a member takes of its memory, in words, if that is too much.
+/// Describes a member's memory use if it exceeds [`MAX_MEMORY_PERCENT`] of its limit.
 fn hungry(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let (limit, pod) = (member.memory_limit()?, view.pod_name(member.ordinal));
     let taken = Series::of("process_resident_memory_bytes").sum(view.shown.get(&pod)?);

@@ -1,4 +1,4 @@
-//! Who is there, as far as an observation tells it without the spec.
+//! The observed members of a pool: pod, claim and status by ordinal, independent of the spec.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::common::overrides::MEMBER;
 use crate::common::owner::IMAGE;
 use crate::planted::planted;
 
-/// A document that is older says nothing of now.
+/// An older member status is ignored.
 const FRESH: Duration = Duration::from_secs(5);
 
-/// What kubelets say of a container that does not start; `ContainerCreating` and the like are none of these.
+/// Waiting reasons of a container that fails to start. Transient ones such as `ContainerCreating` are excluded.
 const STARTLESS: [&str; 8] = [
     "CrashLoopBackOff",
     "CreateContainerConfigError",
@@ -43,25 +43,25 @@ pub struct Member<'a> {
     pub pod: Option<&'a Pod>,
     /// Its claim, if this resource created or adopted it.
     pub claim: Option<&'a PersistentVolumeClaim>,
-    /// One that holds the data of an earlier resource, in the place of its own.
+    /// A claim at this ordinal that holds the data of an earlier resource.
     pub foreign_claim: Option<&'a PersistentVolumeClaim>,
-    /// Its document, when it is fresh and of this very pod.
+    /// Its status, if that is recent and from this pod.
     pub status: Option<&'a MemberStatus>,
-    /// Why there is none.
+    /// Why `status` is missing.
     pub silence: Option<&'a str>,
 }
 
-/// Everyone of one pool.
+/// The observed members of one pool.
 #[derive(Clone, Debug, Default)]
 pub struct Census<'a> {
-    /// The StatefulSet's name, which the pods' begin with.
+    /// The StatefulSet's name, which is the prefix of the pod names.
     pub set: String,
     /// By ordinal: every one that has a pod or a claim.
     pub members: BTreeMap<i32, Member<'a>>,
 }
 
 impl<'a> Census<'a> {
-    /// Takes the census of the pool whose StatefulSet has this name, of the resource with this UID and cluster ID.
+    /// Collects the members of the StatefulSet `set`, for the resource with this UID and cluster ID.
     pub fn of(
         set: String,
         uid: &str,
@@ -97,7 +97,7 @@ impl<'a> Census<'a> {
         Census { set, members }
     }
 
-    /// What is known of an ordinal, be it nothing.
+    /// The member at an ordinal, empty if nothing was observed.
     pub fn member(&self, ordinal: i32) -> Member<'a> {
         self.members.get(&ordinal).copied().unwrap_or(Member {
             ordinal,
@@ -105,30 +105,30 @@ impl<'a> Census<'a> {
         })
     }
 
-    /// What the pod of an ordinal is called.
+    /// The pod name of an ordinal.
     pub fn pod_name(&self, ordinal: i32) -> String {
         format!("{}-{ordinal}", self.set)
     }
 
-    /// The ordinal of a pod, if it is one of these by its name.
+    /// The ordinal in a pod name, if it belongs to this pool.
     pub fn ordinal(&self, pod: &str) -> Option<i32> {
         ordinal(&self.set, pod)
     }
 
-    /// How many pods are such.
+    /// The number of pods that match a predicate.
     pub fn count_pods(&self, is_such: impl Fn(&Pod) -> bool) -> i32 {
         let pods = self.members.values().filter_map(|member| member.pod);
         i32::try_from(pods.filter(|pod| is_such(pod)).count()).unwrap_or(i32::MAX)
     }
 
-    /// The documents of those that answer.
+    /// The statuses of the members that responded.
     pub fn documents(&self) -> impl Iterator<Item = &'a MemberStatus> {
         self.members.values().filter_map(|member| member.status)
     }
 }
 
 impl<'a> Member<'a> {
-    /// Whether its pod is on its way out.
+    /// Whether its pod is terminating.
     pub fn is_terminating(&self) -> bool {
         self.pod
             .is_some_and(|pod| pod.metadata.deletion_timestamp.is_some())
@@ -139,7 +139,7 @@ impl<'a> Member<'a> {
         let status = self.pod.and_then(|pod| pod.status.as_ref());
         let containers = status.and_then(|status| status.container_statuses.as_ref());
         let mut own = containers.into_iter().flatten();
-        // A sidecar that does not start keeps nobody from voting.
+        // A failing sidecar does not stop the member from voting.
         own.any(|container| {
             let waiting = container
                 .state
@@ -150,7 +150,7 @@ impl<'a> Member<'a> {
         })
     }
 
-    /// How often its process ended since its pod was made.
+    /// The restart count of the member container.
     pub fn restarts(&self) -> i32 {
         let status = self.pod.and_then(|pod| pod.status.as_ref());
         let containers = status.and_then(|status| status.container_statuses.as_ref());
@@ -159,14 +159,14 @@ impl<'a> Member<'a> {
         own.map_or(0, |container| container.restart_count)
     }
 
-    /// Whether no process of it runs, and nobody waits for one: no node has taken the pod, or it does not start.
+    /// Whether its process is certainly not running: the pod is pending or fails to start.
     pub fn cannot_run(&self) -> bool {
         let status = self.pod.and_then(|pod| pod.status.as_ref());
         let phase = status.and_then(|status| status.phase.as_deref());
         phase == Some("Pending") || self.does_not_start()
     }
 
-    /// What it is able to do, by its own account.
+    /// The state that the member reports.
     pub fn state(&self) -> Option<MemberState> {
         self.status.map(|status| status.state)
     }
@@ -176,18 +176,18 @@ impl<'a> Member<'a> {
         self.status.map(|status| status.incarnation.as_str())
     }
 
-    /// What it says of the group of this number.
+    /// Its status in the Raft group with this number.
     pub fn group(&self, group: u64) -> Option<&'a GroupStatus> {
         let mut groups = self.status?.groups.iter();
         groups.find(|status| status.group == group)
     }
 
-    /// Whether its kubelet says that it serves.
+    /// Whether its pod is Ready.
     pub fn is_ready(&self) -> bool {
         self.pod.is_some_and(is_ready)
     }
 
-    /// Whether it ever served since its pod began, be it down now: else its kubelet says since that time that it does not.
+    /// Whether its pod has ever been Ready. If not, the Ready condition has not changed since the pod started.
     pub fn has_served(&self) -> bool {
         let since = || {
             let pod = self.pod?;
@@ -203,19 +203,19 @@ impl<'a> Member<'a> {
         self.is_ready() || since().is_some_and(|since| since.as_secs() > 1)
     }
 
-    /// The image that its pod was asked to run: admission may have put another name of it into the container.
+    /// The requested image, from an annotation: admission may rewrite the name in the container.
     pub fn image(&self) -> Option<&'a str> {
         let annotations = self.pod?.metadata.annotations.as_ref()?;
         annotations.get(IMAGE).map(String::as_str)
     }
 
-    /// The revision that its pod was made at.
+    /// Its pod's StatefulSet revision.
     pub fn revision(&self) -> Option<&'a str> {
         let labels = self.pod?.metadata.labels.as_ref()?;
         labels.get("controller-revision-hash").map(String::as_str)
     }
 
-    /// How many bytes of memory its process may take before the kernel ends it; none where that is not bounded.
+    /// The member container's memory limit in bytes, if it has one.
     pub fn memory_limit(&self) -> Option<u128> {
         let mut containers = self.pod?.spec.as_ref()?.containers.iter();
         let own = containers.find(|container| container.name == MEMBER)?;
@@ -223,7 +223,7 @@ impl<'a> Member<'a> {
         quantity::whole(limits.get("memory")?)
     }
 
-    /// How long ago its pod was made.
+    /// The age of its pod.
     pub fn age(&self, now: Timestamp) -> Option<Duration> {
         let created = self.pod?.metadata.creation_timestamp.as_ref()?;
         Duration::try_from(now.duration_since(created.0)).ok()
@@ -236,7 +236,7 @@ pub(super) fn requested(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     resources.requests.as_ref()?.get("storage")
 }
 
-/// Whether its kubelet says that it serves.
+/// Whether the pod's Ready condition is true.
 pub(super) fn is_ready(pod: &Pod) -> bool {
     let status = pod.status.as_ref();
     let conditions = status.and_then(|status| status.conditions.as_ref());

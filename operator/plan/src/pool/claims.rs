@@ -1,4 +1,4 @@
-//! The members' claims: what is noted on them, with whom they go, and when they are let go of.
+//! The members' PersistentVolumeClaims: annotations ("marks"), owner references and deletion after scale-in.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,12 @@ use super::view::View;
 use crate::Action;
 use crate::common::claim_owner::{CLUSTER_ID, annotation};
 
-/// What a mark on a member's claim says.
+/// The value of an annotation on a member's claim.
 pub fn get<'a>(member: &Member<'a>, mark: &str) -> Option<&'a str> {
     annotation(member.claim?, mark)
 }
 
-/// Sets marks on a claim and has it go with the resource or stay, as is specified; none if all is so already.
+/// Annotates a claim and sets its owner reference by the retention policy. `None` if nothing would change.
 pub fn mark(
     view: &View<'_>,
     claim: &PersistentVolumeClaim,
@@ -52,7 +52,7 @@ pub fn mark(
     })
 }
 
-/// Sets a mark that names an identity on a member's claim, if it is not there yet.
+/// Records an identity in an annotation of a member's claim, unless it is there already.
 pub fn note(view: &View<'_>, member: &Member<'_>, key: &str, id: &str) -> Option<Action> {
     let annotations = [(key.to_owned(), id.to_owned())].into();
     mark(view, member.claim?, annotations)
@@ -68,8 +68,8 @@ pub fn update<'a>(
     Step::acts(claimed.filter_map(|(member, claim)| mark(view, claim, marks(member))))
 }
 
-/// Deletes the volumes of members that were scaled in, where the resource says so: only when neither the members nor
-/// the StatefulSet count on the ordinal any more.
+/// Deletes the claims of scaled-in members if the retention policy says so, once neither the group nor the StatefulSet
+/// includes the ordinal.
 pub fn release(crew: &dyn Crew<'_>) -> Step {
     let view = crew.view();
     let storage = view.pool.storage.as_ref();

@@ -1,4 +1,4 @@
-//! From what the phases want to what the host is to do.
+//! Turns the result of the phases into a [`Decision`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,13 +8,13 @@ use super::gate::Round;
 use super::step::Change;
 use crate::{Decision, PoolStage, Stage};
 
-/// While something is under way.
+/// The requeue delay while a change is in progress.
 const SOON: Duration = Duration::from_millis(500);
 
-/// While nothing is: members are asked again this often, since no event tells of a lost disk or a new leader.
+/// The requeue delay when idle. Members must be polled, because no watch reports a lost disk or a new leader.
 const LATER: Duration = Duration::from_secs(5);
 
-/// What a round comes to, with the status that was made of it; `news` is told to people beside what the phases tell.
+/// Builds the decision. `degraded_event` is emitted after the phases' events.
 pub(crate) fn conclude<S>(
     crews: &[&dyn Crew<'_>],
     round: Round,

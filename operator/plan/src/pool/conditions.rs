@@ -1,4 +1,4 @@
-//! What is said of a resource: its conditions, and what a person is to mend.
+//! The common status of a resource: the Ready, Progressing and Degraded conditions, and rollout progress.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -19,8 +19,7 @@ use super::view::{View, is_synced};
 use super::volumes;
 use crate::{Applied, Event, Invalid, Objects, Refusal};
 
-/// What is said of the resource whose pools these are, in the status as far as it is common to all kinds. Returns what is
-/// news to people.
+/// Updates the status fields common to all kinds. Returns a warning event if the resource has become degraded.
 pub fn tell(
     crews: &[&dyn Crew<'_>],
     step: &Step,
@@ -34,7 +33,7 @@ pub fn tell(
         progress.fill_aliases();
     }
     let budget = crews.first().and_then(|crew| crew.view().budget);
-    // Whole percents: a status that changes all the time is written all the time.
+    // Whole percents, to avoid constant status writes.
     let left = budget.and_then(|budget| budget.left);
     status.budget_left = left.map(|left| format!("{:.0}%", (left * 100.0).floor()));
     status.error_budget_remaining = status.budget_left.clone();
@@ -61,13 +60,13 @@ fn keep_templates(crews: &[&dyn Crew<'_>], status: &mut Status) {
         return;
     }
     let left = std::mem::replace(&mut status.stable_templates, running);
-    // What somebody went back from is nothing to go back to.
+    // A revision that the user reverted is not a rollback target.
     let went_back = status.earlier_templates == status.stable_templates;
     status.earlier_templates = if went_back { Vec::new() } else { left };
 }
 
-/// Adds what only applied objects can tell; `Ready` cannot be true of an object that its controller has not seen. The
-/// selector is of the first pool, which is the one that `kubectl scale` scales.
+/// Adds the fields that depend on applied objects. `Ready` is false until the StatefulSet controller has observed the latest
+/// generation. The selector is that of the first pool, which `kubectl scale` scales.
 pub fn finish(pools: &[super::Pool], applied: &Objects<Applied>, status: &mut Status) {
     let mut sets = pools
         .iter()
@@ -90,7 +89,7 @@ pub fn finish(pools: &[super::Pool], applied: &Objects<Applied>, status: &mut St
     }
 }
 
-/// The conditions of a resource whose spec cannot be carried out.
+/// Sets the conditions of a resource with an invalid spec.
 pub fn invalid(faults: &[Invalid], generation: Option<i64>, now: Timestamp, status: &mut Status) {
     status.observed_generation = generation;
     let words = faults
@@ -166,7 +165,7 @@ fn conditions(
     }
 }
 
-/// What needs a repair or a person.
+/// The cause for the `Degraded` condition: something that needs a repair or the user.
 fn trouble(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
     let view = crew.view();
     let mut refusals = step.refusals.iter();
@@ -193,7 +192,7 @@ fn trouble(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
     }
     match crew.weakness() {
         Some(words) => Some((Reason::MEMBER_UNAVAILABLE, words)),
-        // What clients do to themselves comes last.
+        // Problems caused by clients have the lowest priority.
         None => other_version(view)
             .or_else(|| volumes::expansion_failure(view))
             .or_else(|| spread::violation(view))
@@ -201,7 +200,7 @@ fn trouble(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
     }
 }
 
-/// The spec asks for what was taken back: a person is to change it, or to say that it is tried again.
+/// The spec still requests a revision that was rolled back. The user must change it or retry.
 fn taken_back(view: &View<'_>) -> Option<Told> {
     let rollout = view
         .old?
@@ -246,8 +245,8 @@ fn stopped(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
     Some((Reason::UPGRADE_STOPPED, words))
 }
 
-/// What a person is to mend, told when it begins: what passes by itself or was refused is none of that. A status older than
-/// our own last does not know what was told.
+/// A warning event for a new degradation, except transient ones and those that a refusal reports. None on a stale
+/// observation, whose status does not show what was already reported.
 fn news(crews: &[&dyn Crew<'_>], (reason, message): Told) -> Option<Event> {
     let view = crews.first()?.view();
     let is_everyday = [
@@ -264,8 +263,8 @@ fn news(crews: &[&dyn Crew<'_>], (reason, message): Told) -> Option<Event> {
     })
 }
 
-/// An image that is not what its name says, where no upgrade could stop at it: the members were made so. While an upgrade
-/// is still to come (behind a pause, say) members report the earlier version, and rightly.
+/// Reports members that were created from an image with the wrong version, so that no upgrade could stop at it.
+/// While an upgrade is pending (for example paused), the earlier version is expected.
 fn other_version(view: &View<'_>) -> Option<Told> {
     if rollout::is_needed(view) {
         return None;
@@ -291,26 +290,26 @@ fn bad_certificates(view: &View<'_>) -> Option<Told> {
     Some((reason, format!("correct the Secret {secret}: {words}")))
 }
 
-/// Nobody is served by whose certificates ran out, though the group goes on.
+/// A member with expired certificates serves no clients, although the group keeps running.
 fn expired(view: &View<'_>) -> Option<Told> {
     problem(view, EXPIRED_CERTIFICATES, Reason::BAD_CERTIFICATES)
 }
 
-/// A disk that its member cannot write to, or that does not hold what it should.
+/// A stalled or full disk, or a kind-specific problem that affects readiness.
 fn bad_disk(view: &View<'_>) -> Option<Told> {
     problem(view, DISK_STALLED, Reason::DISK_STALLED)
         .or_else(|| problem(view, DISK_FULL, Reason::DISK_FULL))
         .or_else(|| own_problem(view, true))
 }
 
-/// One that only members of this kind have.
+/// The first kind-specific problem of this severity.
 fn own_problem(view: &View<'_>, is_grave: bool) -> Option<Told> {
     let own = view.pool.program.problems.iter();
     own.filter(|own| own.is_grave == is_grave)
         .find_map(|own| problem(view, own.code, Reason(own.code)))
 }
 
-/// The first member that tells of such a problem.
+/// The first member that reports the problem with this code.
 fn problem(view: &View<'_>, code: &str, reason: Reason) -> Option<Told> {
     view.members.values().find_map(|member| {
         let mut problems = member
@@ -323,7 +322,7 @@ fn problem(view: &View<'_>, code: &str, reason: Reason) -> Option<Told> {
     })
 }
 
-/// Why the resource is not as specified, or does not serve.
+/// Why the resource is not Ready.
 fn unready(crew: &dyn Crew<'_>, step: &Step, trouble: Option<&Told>) -> Option<Told> {
     let view = crew.view();
     if let Some(outage) = crew.outage() {
@@ -337,7 +336,7 @@ fn unready(crew: &dyn Crew<'_>, step: &Step, trouble: Option<&Told>) -> Option<T
     }
     let busy = step.busy.as_ref();
     if let Some(busy) = busy.filter(|(reason, _)| *reason != Reason::PAUSED) {
-        // What keeps it from going on says more than what it is at.
+        // What blocks progress is more useful than the current phase.
         let own = view.pool.program.problems;
         let is_beside = |reason: &Reason| {
             let mut own = own.iter().filter(|own| !own.is_grave);
@@ -372,7 +371,7 @@ fn unready(crew: &dyn Crew<'_>, step: &Step, trouble: Option<&Told>) -> Option<T
     })
 }
 
-/// What is under way, or was taken back.
+/// The status of a rollout that is in progress or was rolled back.
 fn rollout_report(crews: &[&dyn Crew<'_>], step: &Step) -> Option<Rollout> {
     let view = crews.first()?.view();
     if view.is_taken_back() {
@@ -403,7 +402,7 @@ fn rollout_report(crews: &[&dyn Crew<'_>], step: &Step) -> Option<Rollout> {
     })
 }
 
-/// It stays so whatever else of the spec changes, and whatever templates another operator makes of it.
+/// Keeps the rolled-back status across unrelated spec changes, and across operator versions that build other templates.
 fn still_taken_back(crews: &[&dyn Crew<'_>], view: &View<'_>) -> Option<Rollout> {
     let old = view.old?.rollout.as_ref()?;
     let course = view.pool.course.as_ref()?;

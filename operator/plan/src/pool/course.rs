@@ -1,6 +1,7 @@
-//! How a resource's members come to another revision, as its spec, its status and a person say. What was taken back does not
-//! run again before the spec asks for something else: until then the pools are those that ran before, and everything that is
-//! decided is decided of them, as if the spec had been reverted by hand.
+//! The rollout plan, derived from the spec, the status and the user's commands.
+//!
+//! A rolled-back revision does not run again until the spec changes or the user retries. Until then, all decisions use the
+//! stable pools, as if the user had reverted the spec.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -10,18 +11,18 @@ use serde_json::Value;
 use crate::planted::planted;
 use crate::slo::Objective;
 
-/// Annotation of a resource: what a person says to an upgrade, as `promote TIME`. The time is that of
-/// `status.rollout.progress.since`: what is asked later was not answered by it.
+/// Annotation of a resource: the user's rollout command, such as `promote TIME`. TIME is `status.rollout.progress.since`,
+/// so that a command does not apply to a later pause.
 pub const ROLLOUT: &str = "quorate.dev/rollout";
 
-/// What a person may say to an upgrade.
+/// A user's command to a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Word {
-    /// It goes on to its next step.
+    /// Continue with the next step.
     Promote,
-    /// What ran before takes its place.
+    /// Roll back to the stable revision.
     Abort,
-    /// What was taken back is tried again, and what could not be judged is analysed again.
+    /// Retry a rolled-back revision, or repeat an inconclusive analysis.
     Retry,
 }
 
@@ -29,7 +30,7 @@ impl Word {
     /// All of them.
     pub const ALL: [Word; 3] = [Word::Promote, Word::Abort, Word::Retry];
 
-    /// As it is written.
+    /// The verb as written in the annotation.
     pub const fn name(self) -> &'static str {
         match self {
             Word::Promote => "promote",
@@ -39,29 +40,29 @@ impl Word {
     }
 }
 
-/// Whether a revision of this resource is being analysed: a host then asks members what they show Prometheus.
+/// Whether a canary analysis is running. The host then scrapes the members' metrics.
 pub fn is_analysed(resource: &Value) -> bool {
     resource["status"]["rollout"]["progress"]["phase"] == "Analysing"
 }
 
-/// How the members come to what the spec asks for.
+/// How the members reach the specified revision.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Course {
-    /// What the spec says of it.
+    /// `spec.rollout`.
     pub spec: Option<RolloutSpec>,
-    /// What it promises, of each class of requests.
+    /// The SLOs of every request class.
     pub objectives: Vec<Objective>,
-    /// What tells the revision that the spec asks for from others.
+    /// The template digest that identifies the specified revision.
     pub template: String,
     pub generation: Option<i64>,
     said: Option<(Word, Timestamp)>,
-    /// What the spec asks for was taken back: the pools are what ran before.
+    /// The specified revision was rolled back, so the pools are the stable ones.
     pub is_rejected: bool,
 }
 
 impl Course {
-    /// That of a resource which asks for this release; none where neither its spec nor its status speaks of one. `asked` are
-    /// its template and its objectives.
+    /// The plan for this release, or `None` if neither spec nor status has a rollout. `asked` computes the template digest
+    /// and the objectives.
     pub fn of(
         spec: Option<&RolloutSpec>,
         release: &Release,
@@ -87,7 +88,7 @@ impl Course {
         };
         let taken_back = progress.filter(|progress| progress.phase == RolloutPhase::RolledBack);
         course.is_rejected = taken_back.is_some_and(|progress| {
-            // Another operator may make other templates of the same spec.
+            // Another operator version may build other templates from the same spec.
             let same_spec = progress.generation == meta.generation
                 && rollout.is_some_and(|rollout| rollout.target == *release);
             let is_same = progress.template == course.template || same_spec;
@@ -96,14 +97,14 @@ impl Course {
         Some(course)
     }
 
-    /// How far the revision has come that the spec asks for, by the status; none where it has not begun.
+    /// The recorded progress of the specified revision. `None` if its rollout has not begun.
     pub fn progress<'s>(&self, status: Option<&'s Status>) -> Option<&'s Progress> {
         let progress = status?.rollout.as_ref()?.progress.as_ref()?;
         let was_taken_back = progress.phase == RolloutPhase::RolledBack;
         (progress.template == self.template && !was_taken_back).then_some(progress)
     }
 
-    /// Whether a person said so to what is asked now. It can be given up whatever it is at.
+    /// Whether the user gave this command for the current phase. An abort is valid for the whole rollout.
     pub fn was_told(&self, word: Word, progress: &Progress) -> bool {
         let asked = match word {
             Word::Abort => &progress.begun,
@@ -113,7 +114,7 @@ impl Course {
             .is_some_and(|(said, at)| said == word && at >= asked.0)
     }
 
-    /// Where it stops next; nowhere behind the last step.
+    /// The current step. `None` after the last one.
     pub fn step(&self, progress: &Progress) -> Option<&RolloutStep> {
         let steps = &self.spec.as_ref()?.steps;
         steps.get(usize::try_from(progress.step).ok()?)

@@ -1,58 +1,58 @@
-//! What is known of a pool's members beyond their pods: a kind, or the group that its members form, says it.
+//! The [`MemberSet`] trait: health and disruption rules that a kind, or its Raft group, defines for a pool.
 
 use super::census::Member;
 use super::step::{Reason, Refusing, Step, Told};
 use super::view::View;
 
-/// How a member may be lost.
+/// A way to take a member out of service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// It is back in a moment, with its disk.
+    /// It restarts and keeps its disk.
     Restart,
-    /// What is on its disk goes.
+    /// Its data is deleted.
     Wipe,
-    /// It goes for good.
+    /// It is removed permanently.
     Leave,
 }
 
-/// Why nobody is served.
+/// Why no client is served.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outage {
     /// As a condition's reason.
     pub reason: Reason,
-    /// In few words.
+    /// A short message.
     pub brief: String,
-    /// For a person, when something was lost; none where it has only not begun yet.
+    /// The message of the `Degraded` condition. `None` if the pool has not started serving yet.
     pub trouble: Option<String>,
 }
 
-/// The members of a pool as a whole: who may be lost, and what is lacking. Every act that takes a member away asks here.
+/// The members of a pool as a whole. Every action that disrupts a member is checked here.
 pub trait Crew<'a> {
     /// The pool, as it was observed.
     fn view(&self) -> &View<'a>;
 
-    /// One more than the highest ordinal that is counted on: fewer pods than these are never asked for.
+    /// One more than the highest ordinal that the pool depends on. The replica count never drops below it.
     fn floor(&self) -> i32;
 
-    /// Whether this ordinal is counted on though it is beyond the wanted number.
+    /// Whether the pool still depends on this ordinal, even beyond the desired size.
     fn stays(&self, ordinal: i32) -> bool;
 
-    /// Whether it is what a member in its place is to be: it counts, or will once it was let in.
+    /// Whether the member is healthy for its role: it is active, or will be once promoted.
     fn is_healthy(&self, member: &Member<'a>) -> bool;
 
-    /// Whether a member that was upgraded is back, though it is not healthy yet: it waits to be let in.
+    /// Whether an upgraded member is running but waits to join, and so is not healthy yet.
     fn waits_to_join(&self, member: &Member<'a>) -> bool;
 
-    /// Whether it runs what it shall and counts, for the report of an upgrade.
+    /// Whether the member is healthy and in its final role, for the rollout status.
     fn counts(&self, member: &Member<'a>) -> bool;
 
-    /// Whether the others can go on without it. What it says itself is asked by the caller.
+    /// Whether the other members can continue without it. The caller checks the member's own restart blockers.
     fn may_lose(&self, member: &Member<'a>, loss: Loss) -> Result<(), Refusing>;
 
-    /// What makes a member dispensable that `may_lose` refused: it hands over, or is drained. None where only waiting helps.
+    /// The step that resolves a refusal of `may_disrupt`: a leadership transfer or a drain. `None` if only waiting helps.
     fn prepare(&self, member: &Member<'a>, loss: Loss, refused: &Refusing) -> Option<Step>;
 
-    /// What its restart costs, where that is to be said aloud.
+    /// How its restart affects clients, if that is worth reporting.
     fn price(&self, member: &Member<'a>) -> Option<String>;
 
     /// Why this member holds the only reachable copy of some data, if it does. It counts like a restart blocker with `is_needed`.
@@ -60,43 +60,43 @@ pub trait Crew<'a> {
         None
     }
 
-    /// The ordinal of the one that leads all others, where one does.
+    /// The ordinal of the pool's leader, if it has one.
     fn leader(&self) -> Option<i32> {
         None
     }
 
-    /// Whether this member is among those of whom one leads.
+    /// Whether this member is eligible for leadership.
     fn may_lead(&self, _: &Member<'a>) -> bool {
         false
     }
 
-    /// Asks the one that leads to give way to this member.
+    /// Asks the leader to transfer leadership to this member.
     fn lead_by(&self, _: &Member<'a>) -> Step {
         Step::default()
     }
 
-    /// The StatefulSet may be away for a moment, in which no pod comes back that dies.
+    /// Whether the StatefulSet may be deleted briefly. A pod that dies meanwhile is not recreated.
     fn may_be_without_set(&self) -> Result<(), Refusing>;
 
-    /// A code of a blocker that members name, and that is judged here by what the others say.
+    /// Whether the restart blocker with this code is ignored, because it is evaluated from the other members' status.
     fn judges_itself(&self, blocker: &str) -> bool;
 
-    /// Whether the others can tell what a member is needed for that does not answer.
+    /// Whether the other members' status shows if an unreachable member is needed.
     fn vouches_for(&self, member: &Member<'a>) -> bool;
 
-    /// Why nobody is served, if so.
+    /// The current outage, if any.
     fn outage(&self) -> Option<Outage>;
 
-    /// Who is not counted on that should be.
+    /// A message that lists the unhealthy members, if any.
     fn weakness(&self) -> Option<String>;
 
-    /// What is not as specified though nothing is under way.
+    /// How the membership differs from the spec while no change is in progress.
     fn incomplete(&self) -> Option<Told>;
 
-    /// What a member lacks that answers, and does not count.
+    /// Why a member that responds is not healthy.
     fn lacks(&self, member: &Member<'a>) -> &'static str;
 
-    /// How it is when all is well.
+    /// The message of a true `Ready` condition.
     fn whole(&self) -> String;
 
     /// Whether scaling is still to come.

@@ -1,4 +1,4 @@
-//! What comes before every phase: whether anything may be decided at all.
+//! Gates: the checks that run before all phases, and the priorities between repair, upgrade and scaling.
 
 use super::adoption;
 use super::crew::Crew;
@@ -10,21 +10,21 @@ use super::volumes;
 use crate::Refusal;
 use crate::planted::planted;
 
-/// What is decided in a round, and whether the objects are applied in it.
+/// The result of all phases in one reconcile.
 #[derive(Clone, Debug)]
 pub struct Round {
-    /// What is wanted.
+    /// The combined step.
     pub step: Step,
-    /// Whether the stage is applied: else every object stays as it is.
+    /// Whether to apply the stage. Otherwise all objects stay unchanged.
     pub applies: bool,
 }
 
-/// Asks the phases, unless something keeps everything from being changed.
+/// Runs the phases, unless deletion, a pause, a stale observation, adoption or a missing StatefulSet comes first.
 pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> Step) -> Round {
     let views = || crews.iter().map(|crew| crew.view());
     let only = |step, applies| Round { step, applies };
     if deleting {
-        // Owner references take everything that shall go; there is nothing to keep a quorum for.
+        // The garbage collector deletes the owned objects. No quorum needs protecting.
         let step = Step::waits(Reason::DELETING, "the resource is being deleted");
         return only(step, false);
     }
@@ -33,7 +33,7 @@ pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> S
         return only(step, false);
     }
     if views().any(volumes::is_without_set) {
-        // Though the resource was paused meanwhile.
+        // This applies even if the resource was paused meanwhile.
         let step = Step::waits(Reason::GROWING, "a StatefulSet is made around its pods");
         return only(step, true);
     }
@@ -60,7 +60,7 @@ pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> S
     only(phases(), true)
 }
 
-/// A repair, or a member's joining: while it is under way what was granted to an upgrade is taken back.
+/// Gives a repair or a join priority over upgrades: while it is busy, unused restart permissions are revoked.
 pub fn before_upgrades(crews: &[&dyn Crew<'_>], step: Step) -> Step {
     if planted!(RollsBeforeRepair) {
         return step.yielding();
@@ -71,7 +71,7 @@ pub fn before_upgrades(crews: &[&dyn Crew<'_>], step: Step) -> Step {
     })
 }
 
-/// A repair, which upgrading and scaling are told to wait for.
+/// Gives a repair priority over upgrades and scaling, and reports that they wait.
 pub fn before_all(crews: &[&dyn Crew<'_>], repair: Step) -> Step {
     let others_wait = crews
         .iter()
@@ -82,7 +82,7 @@ pub fn before_all(crews: &[&dyn Crew<'_>], repair: Step) -> Step {
     before_upgrades(crews, repair)
 }
 
-/// An upgrade, which scaling is told to wait for.
+/// Gives an upgrade priority over scaling, and reports that scaling waits.
 pub fn before_scaling(crews: &[&dyn Crew<'_>], upgrade: Step) -> Step {
     let scaling_waits = crews.iter().any(|crew| crew.is_to_scale());
     let words = "scaling waits for the upgrade".to_owned();

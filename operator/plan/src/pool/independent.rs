@@ -1,4 +1,4 @@
-//! Members that need nobody's vote: each serves by itself, and one at a time may be away.
+//! Pools without a Raft group: each member serves alone, and at most one may be down at a time.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ pub struct Independent<'a> {
 }
 
 impl<'a> Independent<'a> {
-    /// `drain` is what a member is asked for before it leaves, again and again, until it names nothing any more that this
-    /// would interrupt. One that is asked no longer stays after all, and must take up work again by itself.
+    /// `drain` is sent repeatedly to a leaving member until it reports no restart blockers. If the requests stop, the member
+    /// stays, and must resume work by itself.
     pub fn new(view: View<'a>, drain: Option<MemberRequest>) -> Self {
         Self {
             view,
@@ -36,25 +36,25 @@ impl<'a> Independent<'a> {
         }
     }
 
-    /// What must hold outside of this pool before any member that serves may go.
+    /// Sets a precondition, from outside this pool, for disrupting a serving member.
     #[must_use]
     pub fn provided(self, provided: Result<(), Refusing>) -> Self {
         Self { provided, ..self }
     }
 
-    /// Who is there.
+    /// The observed members.
     pub fn census(&self) -> &Census<'a> {
         &self.view.census
     }
 
-    /// Claims go with the resource or stay, as is specified.
+    /// Sets the claims' owner references by the retention policy.
     pub fn mark(&self) -> Step {
         claims::update(&self.view, |_| BTreeMap::new())
     }
 
-    /// Where nobody ever served and a revision is given up, the pods are made anew: below a partition they come back at the
-    /// revision that the controller takes for the stable one, and that must be one that ran. Until the controller gets to it
-    /// seconds may pass: who is only down for a moment, or has yet to start, would serve by then.
+    /// Recreates all pods if the first revision never served and was superseded. Pods below the partition return at the
+    /// StatefulSet's current revision, which must be one that works. The controller may take seconds to act, so this first
+    /// waits for members that are only starting or briefly down.
     pub fn form(&self) -> Step {
         let view = &self.view;
         let served = view.old.is_some_and(|old| old.stable.is_some());
@@ -83,8 +83,8 @@ impl<'a> Independent<'a> {
             .partition(view.pool.name.name, 0)
     }
 
-    /// Damaged members are made anew, unless they have volumes: what is on those is nowhere else, and a person's to give up. And
-    /// pods that nothing else brings back.
+    /// Replaces stranded pods, and damaged members without volumes. A volume holds the only copy of its data, so only the
+    /// user may delete it.
     pub fn repair(&self) -> Step {
         one_by_one(self.view.members.values(), |member| {
             let pod = self.view.pod_name(member.ordinal);
@@ -104,7 +104,7 @@ impl<'a> Independent<'a> {
         })
     }
 
-    /// Out at once, in one by one.
+    /// Scales out all at once, and in one member at a time.
     pub fn scale(&self) -> Step {
         let view = &self.view;
         let (wanted, pool) = (view.wanted(), view.pool.name.name);
@@ -145,8 +145,7 @@ impl<'a> Independent<'a> {
         }
     }
 
-    /// What is done for members that are alone in their resource, in which order: repaired first, then upgraded, then scaled.
-    /// Volumes, where there are any, grow whatever else is under way.
+    /// The phases of a resource with only this pool: repair, upgrade, scale. Volume expansion runs alongside all of them.
     pub(crate) fn phases(&self) -> Step {
         let progress = Step::first_busy(&[
             &|_| self.mark(),
@@ -165,14 +164,14 @@ impl<'a> Independent<'a> {
         member.status.is_some_and(|status| status.ready)
     }
 
-    /// Whether it serves by its own account, or by its kubelet's where the operator does not reach it.
+    /// Whether the member reports ready. Falls back to pod readiness if the operator cannot reach it.
     fn is_up(&self, member: &Member<'_>) -> bool {
         let said = member.status.map(|status| status.ready);
         said.unwrap_or(member.is_ready())
     }
 
-    /// What it says that its leaving would interrupt. With a drain, silence says nothing: only one whose process cannot
-    /// run has certainly no work in hand.
+    /// Whether the member has no work that its removal would interrupt. With a drain, an unreachable member counts as busy,
+    /// unless its process cannot run.
     fn has_nothing_left(&self, member: &Member<'a>) -> Result<(), Refusing> {
         let view = &self.view;
         let needs_no_answer = self.drain.is_none() || view.pool.heedless;
@@ -185,8 +184,7 @@ impl<'a> Independent<'a> {
         refuse(Refusal::MemberSilent, words)
     }
 
-    /// Those that do not serve among the wanted that were made: scaling out waits for an upgrade, so that an upgrade must
-    /// not wait for it.
+    /// The desired ordinals that exist and do not serve. Scale-out waits for an upgrade, so an upgrade must not wait for it.
     fn missing(&self) -> Vec<i32> {
         let wanted = self.view.wanted();
         let made = self.view.replicas().unwrap_or(wanted);
@@ -221,8 +219,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         self.serves(member)
     }
 
-    /// Who does not serve is no loss: else two that do not would wait for one another for ever. What is on its disk is
-    /// something else.
+    /// A member that is down may always restart, or two of them would wait for each other forever. Its data is still protected.
     fn may_lose(&self, member: &Member<'a>, loss: Loss) -> Result<(), Refusing> {
         let is_up = self.is_up(member);
         if is_up || matches!(loss, Loss::Wipe | Loss::Leave) {

@@ -1,5 +1,5 @@
-//! A pool: the members that one StatefulSet runs. Whatever the kind, they are counted, rolled, repaired, grown and reported
-//! here; what a member may be lost for, its [`Crew`] says.
+//! Pools: the members of one StatefulSet. Rollout, repair, volume expansion and status are shared by all kinds.
+//! Each pool's [`MemberSet`] decides when a member may be disrupted.
 
 mod adoption;
 mod analysis;

@@ -1,6 +1,7 @@
-//! A revision stops on its way where `spec.rollout` says: until it was analysed, or until a person says so. Each turn is written
-//! to status before anything is done on it, so that whoever comes after this operator goes on from there. What does not do is
-//! taken back by such a turn alone: from then on other pools are wanted (see [`super::course`]).
+//! The canary state machine: a rollout stops at each step of `spec.rollout` for analysis or approval.
+//!
+//! Each transition is written to status before it takes effect, so a restarted operator continues from there. A rollback is
+//! just such a transition: from then on the stable pools are the desired ones (see [`super::rollout_plan`]).
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -19,13 +20,13 @@ use super::step::{Reason, Step};
 use super::view::View;
 use crate::{Argo, Refusal};
 
-/// So long a member may be away that was there with the new revision already: a node restarts in less.
+/// How long a canary may be unhealthy before an automatic rollback. A node restarts in less time.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// So long it may take until a member with the new revision leads, has its share, or shows what it has counted.
+/// How long a canary may take to become leader, get its share of the load, or expose its counters.
 const PREPARATION: Duration = Duration::from_secs(60);
 
-/// What is to happen before more members get the newest revision, if anything is.
+/// The step that must finish before more members get the new revision, if any.
 pub(crate) fn pace(crews: &[&dyn Crew<'_>]) -> Step {
     let Some(pace) = Pace::of(crews) else {
         return Step::default();
@@ -35,14 +36,14 @@ pub(crate) fn pace(crews: &[&dyn Crew<'_>]) -> Step {
         None if pace.is_between_revisions() => pace.begin(),
         None => Step::default(),
     };
-    // Who was granted while all served may be taken away when others do not any more.
+    // Revoke unused restart permissions: they were granted while all members served, which may change.
     step.and_while_busy(|| {
         let fences = crews.iter().map(|crew| rollout::take_back(crew.view()));
         fences.fold(Step::default(), Step::and)
     })
 }
 
-/// What does not come up is taken back whatever else is under way: a repair may wait for the quorum that it keeps away.
+/// Rolls back an unhealthy canary even while another phase is busy. A repair may be waiting for the quorum that it breaks.
 pub(super) fn give_up_ailing(crews: &[&dyn Crew<'_>]) -> Step {
     let noted = Pace::of(crews).and_then(|pace| Some((pace.course.progress(pace.view.old)?, pace)));
     match noted {
@@ -54,12 +55,12 @@ pub(super) fn give_up_ailing(crews: &[&dyn Crew<'_>]) -> Step {
     }
 }
 
-/// Whether a revision has still to be analysed, or waited with, though every member has it.
+/// Whether an analysis or a pause remains, even if every member is updated.
 pub(super) fn is_unfinished(course: &Course, progress: &Progress) -> bool {
     progress.phase != RolloutPhase::Updating || course.step(progress).is_some()
 }
 
-/// The same by what the status says.
+/// [`is_unfinished`] for the progress recorded in status.
 pub(super) fn is_under_way(view: &View<'_>) -> bool {
     let course = view.course();
     let noted = course.and_then(|course| Some((course, course.progress(view.old)?)));
@@ -68,13 +69,13 @@ pub(super) fn is_under_way(view: &View<'_>) -> bool {
 
 struct Pace<'p, 'a> {
     crews: &'p [&'p dyn Crew<'a>],
-    /// Of any pool: they have the same status.
+    /// The view of any pool. All have the same status.
     view: &'p View<'a>,
     course: &'a Course,
 }
 
 impl<'p, 'a> Pace<'p, 'a> {
-    /// None where nothing is said of upgrades, or a revision is about to be published.
+    /// `None` without a rollout plan, or while a new template is about to be applied.
     fn of(crews: &'p [&'p dyn Crew<'a>]) -> Option<Self> {
         let mut views = crews.iter().map(|crew| crew.view());
         let (view, course) = views.find_map(|view| Some((view, view.course()?)))?;
@@ -121,18 +122,18 @@ impl<'p, 'a> Pace<'p, 'a> {
         };
         let step = self.course.step(&seen);
         self.note(old, &seen).and(match (seen.phase, step) {
-            // An analysis would blame the cure for what the others still answer, and take it back.
+            // An analysis would blame the revert for the errors of the other members, and roll it back.
             (_, Some(_)) if self.is_cure() => self.next(&seen),
             (RolloutPhase::Updating, Some(step)) => self.update(&seen, step),
             (RolloutPhase::Analysing, Some(step)) => self.analyse(&seen, step),
             (RolloutPhase::Paused, step) => self.pause(&seen, step),
-            // The steps are over, or are no more: the members that are left get it.
+            // No steps remain, or they were removed from the spec. Update the remaining members.
             (RolloutPhase::Updating, None) => Step::default(),
             (RolloutPhase::Analysing | RolloutPhase::RolledBack, _) => self.next(&seen),
         })
     }
 
-    /// Since when a member with the new revision ails; or the step that takes that back, since it lasts or somebody said so.
+    /// Tracks since when a canary is unhealthy. Breaks with the rollback step after the timeout, or on `abort`.
     fn look_over(&self, old: &Progress) -> ControlFlow<Step, Progress> {
         if self.course.was_told(Word::Abort, old) {
             return ControlFlow::Break(self.give_up(old, "somebody said so".to_owned()));
@@ -161,7 +162,7 @@ impl<'p, 'a> Pace<'p, 'a> {
 
     fn update(&self, old: &Progress, step: &RolloutStep) -> Step {
         let has_reached = self.has_reached(step);
-        // What burns the budget may be this very revision: then nobody else gets it, and it would never be analysed.
+        // The canary itself may be burning the budget. That blocks further updates, so analyse it without finishing the step.
         let burns = matches!(spares_clients(self.view), Err((Refusal::BudgetBurns, _)));
         let may_burn = burns && self.has_begun();
         match step.analyse_seconds {
@@ -176,13 +177,13 @@ impl<'p, 'a> Pace<'p, 'a> {
         crews.all(|crew| rollout::has_reached(*crew, step.members))
     }
 
-    /// A pool that has it already is between revisions no more.
+    /// Whether any member is updated. Checked across pools, because a fully updated pool is no longer between revisions.
     fn has_begun(&self) -> bool {
         let mut crews = self.crews.iter();
         self.is_between_revisions() && crews.any(|crew| rollout::has_reached(*crew, 1))
     }
 
-    /// Clients suffer, and what ran before the stable revision is asked for again.
+    /// Whether the error budget is burning and the spec reverts to the revision before the stable one.
     fn is_cure(&self) -> bool {
         let burns = self
             .view
@@ -200,7 +201,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         })
     }
 
-    /// The step is over, but for a person's word.
+    /// Finishes a step, or pauses if it needs approval.
     fn end(&self, old: &Progress, step: &RolloutStep) -> Step {
         if step.pause {
             let words = "the step is done, and waits for somebody to say that it goes on";
@@ -212,7 +213,7 @@ impl<'p, 'a> Pace<'p, 'a> {
 
     fn analyse(&self, old: &Progress, step: &RolloutStep) -> Step {
         if !self.is_anywhere() {
-            // Who had it went with the number of members: there is nobody to judge.
+            // A scale-in removed the canaries.
             let turn = self.turn(old, RolloutPhase::Updating, String::new());
             let words = "no member has the new revision any more: the step begins anew";
             return Step::notes(turn).and(Step::waits(Reason::UPGRADING, words));
@@ -221,7 +222,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         let (lasts, wanted) = (self.lasts(&old.since), Duration::from_secs(seconds));
         let is_led = self.is_led_by_new();
         if is_led && !old.leads {
-            // Whoever asks any member asks this one now: what was counted so far tells of something else.
+            // All requests now pass through the canary, so the counts so far measure something else.
             return self.look_at(old, true);
         }
         let is_late = lasts >= wanted + PREPARATION;
@@ -274,7 +275,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         }
     }
 
-    /// When the new revision has its share of the work, and it is known what members had counted before.
+    /// Starts the analysis once the canaries have their share of the load and the baseline counts are known.
     fn begin_analysis(&self, old: &Progress, analysis: &dyn Analysis, is_late: bool) -> Step {
         if let Some((lacks, asked)) = self.crews.iter().find_map(|crew| steer::share(*crew)) {
             let words = format!("the new revision does not have its share of the work ({lacks})");
@@ -318,7 +319,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         Step::waits(Reason::ROLLOUT_PAUSED, old.message.clone())
     }
 
-    /// An analysis begins, when the members have shown what they counted before.
+    /// Enters the `Analysing` phase. The baseline is taken in a later reconcile.
     fn look_at(&self, old: &Progress, leads: bool) -> Step {
         let turn = Progress {
             leads,
@@ -342,7 +343,7 @@ impl<'p, 'a> Pace<'p, 'a> {
             .and(Step::waits(Reason::UPGRADING, words))
     }
 
-    /// Waits for a person, who is told why and what to say.
+    /// Pauses the rollout, and tells the user why and which commands apply.
     fn ask(&self, old: &Progress, why: String) -> Step {
         let (kind, name) = (self.view.pool.owner.kind(), self.view.pool.owner.name());
         let kind = kind.to_ascii_lowercase();
@@ -355,7 +356,7 @@ impl<'p, 'a> Pace<'p, 'a> {
             .and(Step::waits(Reason::ROLLOUT_PAUSED, words))
     }
 
-    /// What ran before takes its place, from the next round on; until then nobody else gets this one.
+    /// Records the rollback, which takes effect in the next reconcile. No further member is updated meanwhile.
     fn give_up(&self, old: &Progress, why: String) -> Step {
         let was_told = self.course.was_told(Word::Abort, old);
         if !self.can_go_back() {
@@ -370,7 +371,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         Step::notes(turn).and(Step::waits(Reason::ROLLED_BACK, words))
     }
 
-    /// Waits for a person with what should be given up, and cannot or may not be.
+    /// Pauses a failed rollout that cannot or must not be rolled back.
     fn stay(&self, old: &Progress, why: String) -> Step {
         match old.phase {
             RolloutPhase::Paused => Step::waits(Reason::ROLLOUT_PAUSED, old.message.clone()),
@@ -379,7 +380,7 @@ impl<'p, 'a> Pace<'p, 'a> {
     }
 
     fn turn(&self, old: &Progress, phase: RolloutPhase, message: String) -> Progress {
-        // Times are written in whole seconds: an answer to this turn must not be one to the next.
+        // Timestamps have whole seconds. Keep them distinct, so that a command for one phase does not apply to the next.
         let next = old.since.0 + Duration::from_secs(1);
         Progress {
             phase,

@@ -1,5 +1,4 @@
-//! What must hold before each disruptive act, whatever the kind. Every refusal names itself: it becomes a condition, an
-//! event and a metric label.
+//! Safety checks for disruptive actions, common to all kinds. Each refusal becomes a condition, an event and a metric label.
 
 use std::time::Duration;
 
@@ -14,10 +13,10 @@ use super::view::View;
 use crate::Refusal;
 use crate::planted::planted;
 
-/// So long a pod that serves and whose revision is given up may finish what it is at.
+/// How long a serving pod of an abandoned revision may finish its work.
 const REVERT_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Anything may be changed at all.
+/// Refuses every change while the resource is paused or the observation is stale.
 pub fn may_work(view: &View<'_>) -> Result<(), Refusing> {
     if view.pool.paused {
         return refuse(
@@ -43,7 +42,7 @@ pub fn may_work(view: &View<'_>) -> Result<(), Refusing> {
     Ok(())
 }
 
-/// A pod may be made for each ordinal below `replicas`: no claim of an earlier resource would come into its hands.
+/// Checks that no pod below `replicas` would mount the claim of an earlier resource.
 pub fn may_populate(view: &View<'_>, replicas: i32) -> Result<(), Refusing> {
     let foreign = |below: i32| {
         let below = view.members.range(..below);
@@ -52,7 +51,7 @@ pub fn may_populate(view: &View<'_>, replicas: i32) -> Result<(), Refusing> {
     if foreign(replicas).next().is_none() {
         return Ok(());
     }
-    // Those too that the next pods would come upon: else each is heard of only when the one before it is gone.
+    // Also list the claims of later pods, so that the user learns of all at once.
     let claims: Vec<_> = foreign(replicas.max(view.wanted())).collect();
     refuse(
         Refusal::ForeignClaim,
@@ -60,8 +59,7 @@ pub fn may_populate(view: &View<'_>, replicas: i32) -> Result<(), Refusing> {
     )
 }
 
-/// A member may be restarted: it would come back, it does nothing that a restart would interrupt (nor the handing over
-/// before it), and the others go on without it.
+/// Checks that a member can start again, reports no restart blocker, and is not needed by the others.
 pub fn may_restart<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
     comes_back(crew.view(), member)?;
     let view = crew.view();
@@ -71,7 +69,7 @@ pub fn may_restart<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), R
         had_its_time(crew, member)?;
     } else {
         is_idle(crew, member)?;
-        // What burns the budget may be what this one runs, which would else keep it.
+        // This member's revision may be what burns the budget. Blocking the restart would keep it running.
         let may_cure = view.is_overtaken(member) || view.returns();
         if !may_cure || planted!(BudgetBlocksTheWayBack) {
             spares_clients(view)?;
@@ -80,7 +78,7 @@ pub fn may_restart<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), R
     crew.may_lose(member, Loss::Restart)
 }
 
-/// A process that runs goes on with the certificates that it has; the next one needs those that are there.
+/// A running process keeps its loaded certificates. After a restart it needs those in the Secret.
 fn comes_back(view: &View<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     let useless = view.secret.filter(|fault| fault.useless);
     match useless.filter(|_| member.status.is_some() && !view.pool.heedless) {
@@ -96,8 +94,7 @@ fn comes_back(view: &View<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     }
 }
 
-/// A pod that is not healthy may be replaced, as its revision is given up. Where its process does not start nobody goes
-/// without it.
+/// Checks that an unhealthy pod of an abandoned revision may be replaced. One that fails to start always may.
 pub fn may_replace<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
     if member.does_not_start() {
         return Ok(());
@@ -106,8 +103,8 @@ pub fn may_replace<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), R
     crew.may_lose(member, Loss::Restart)
 }
 
-/// Whether a member whose revision is given up need not be waited for: one that serves may finish what it is at, for a
-/// little while, and stays while it is needed; one that does not serve may never finish it.
+/// Checks the blockers of a member on an abandoned revision. A serving one gets [`REVERT_GRACE_PERIOD`] to finish its work,
+/// and stays while it is needed. One that does not serve might never finish, so it is not waited for.
 fn had_its_time<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
     if !member.is_ready() {
         return Ok(());
@@ -121,12 +118,12 @@ fn had_its_time<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refu
     )
 }
 
-/// The member names nothing that a restart would interrupt, but for what is judged by the others' account.
+/// Checks that the member reports no restart blocker, except those that the member set overrides.
 pub fn is_idle<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Result<(), Refusing> {
     is_unblocked(crew, member, true)
 }
 
-/// Where a member is not `spared`, it goes unless it is needed.
+/// Without `honours_soft_blockers`, only blockers with `is_needed` and sole copies count.
 fn is_unblocked<'a>(
     crew: &dyn Crew<'a>,
     member: &Member<'a>,
@@ -139,7 +136,7 @@ fn is_unblocked<'a>(
         true => !planted!(RestartsTheNeeded),
         false => is_spared && !crew.judges_itself(&blocker.code),
     };
-    // Who is on its way already is silent for that.
+    // A terminating member is expected not to respond.
     let is_silent = member.status.is_none() && member.is_ready() && !member.is_terminating();
     if is_spared && is_silent && !crew.vouches_for(member) {
         let pod = crew.view().pod_name(member.ordinal);
@@ -162,8 +159,8 @@ fn is_unblocked<'a>(
     }
 }
 
-/// Clients suffer enough: what was asked for by hand waits, and so do scheduled experiments. A repair does not, nor the way back to
-/// what ran before: else the refusal would keep the cure away.
+/// Refuses user-requested disruptions and scheduled chaos experiments while the error budget burns or is unknown.
+/// Repairs and rollbacks skip this check, because they may be the fix.
 pub fn spares_clients(view: &View<'_>) -> Result<(), Refusing> {
     let burns = view.budget.map_or(Some(false), |budget| budget.burns);
     if view.pool.heedless || burns == Some(false) {
@@ -183,8 +180,8 @@ pub fn spares_clients(view: &View<'_>) -> Result<(), Refusing> {
     refuse(Refusal::BudgetBurns, words)
 }
 
-/// The StatefulSet may be taken away for a moment: every member is healthy, and at its newest revision, for the next one
-/// knows no other.
+/// Checks that the StatefulSet may be recreated. All members must be healthy and updated, because the new StatefulSet
+/// knows no other revision.
 pub fn may_renew(crew: &dyn Crew<'_>) -> Result<(), Refusing> {
     crew.may_be_without_set()?;
     let view = crew.view();

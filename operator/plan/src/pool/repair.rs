@@ -1,4 +1,4 @@
-//! Pods that nothing else brings back.
+//! Repair actions, and replacement of pods that the StatefulSet controller does not replace.
 
 use super::census::Member;
 use super::crew::Crew;
@@ -6,7 +6,7 @@ use super::predicates::may_replace;
 use super::step::{Reason, Step};
 use crate::Action;
 
-/// A pod of a revision that is given up is replaced, if it is not healthy.
+/// Replaces the pod if it [`is_stranded`].
 pub fn left_behind<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Step {
     if !is_left_behind(crew, member) {
         return Step::default();
@@ -21,8 +21,8 @@ pub fn left_behind<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Step {
     )
 }
 
-/// A pod that is not healthy, whose revision nothing will bring back: a broken upgrade that was reverted or replaced.
-/// The StatefulSet's controller leaves it alone, behind the partition; above it, its turn comes.
+/// Whether a pod is unhealthy at an abandoned revision, after a broken upgrade was reverted or superseded. The StatefulSet
+/// controller ignores it below the partition. Above the partition, the rollout reaches it.
 pub fn is_left_behind<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> bool {
     let view = crew.view();
     let known = member.revision().is_some() && view.current_revision().is_some();
@@ -33,7 +33,7 @@ pub fn is_left_behind<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> bool {
         && !crew.is_healthy(member)
 }
 
-/// One repair at a time; one that is refused keeps no other from being made, which may be what it waits for.
+/// Runs one repair at a time. A refused repair does not block the others, because it may be waiting for one of them.
 pub fn one_by_one<'m, 'a: 'm>(
     members: impl Iterator<Item = &'m Member<'a>>,
     repair: impl Fn(&Member<'a>) -> Step,
@@ -48,7 +48,7 @@ pub fn one_by_one<'m, 'a: 'm>(
     wanted
 }
 
-/// The claim first: it waits for its pod to go, and the pod that comes next waits for the claim.
+/// Deletes the claim, then the pod. The claim's finalizer waits for the pod, and the next pod waits for a new claim.
 pub fn wipe(member: &Member<'_>) -> Vec<Action> {
     let claim = member
         .claim
@@ -62,7 +62,7 @@ pub fn wipe(member: &Member<'_>) -> Vec<Action> {
     claim.into_iter().chain(restart(member)).collect()
 }
 
-/// Its StatefulSet makes the pod anew.
+/// Deletes the pod, which its StatefulSet recreates.
 pub fn restart(member: &Member<'_>) -> Option<Action> {
     let pod = member.pod.filter(|_| !member.is_terminating())?;
     Some(Action::DeletePod {

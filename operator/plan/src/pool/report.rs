@@ -1,4 +1,4 @@
-//! What is common to the reports of all kinds: the part of the status that an observation tells whatever the spec is.
+//! Status fields that depend only on the observation and are common to all kinds.
 
 use k8s_openapi::api::core::v1::Pod;
 use quorate_api::{Endpoints, Status};
@@ -6,8 +6,7 @@ use quorate_api::{Endpoints, Status};
 use super::census::{Census, is_ready};
 use crate::pod::named_port;
 
-/// Writes it into the status, of the pools of a resource, the first of which is the one that scales. `scheme` is what clients
-/// speak, as in their URLs.
+/// Writes endpoints, replica counts and version. The first pool is the one that scales. `scheme` is the clients' URL scheme.
 pub fn report(pools: &[&Census<'_>], scheme: &str, status: &mut Status) {
     let documents = || pools.iter().flat_map(|pool| pool.documents());
     let members = pools.iter().flat_map(|pool| pool.members.values());
@@ -16,7 +15,7 @@ pub fn report(pools: &[&Census<'_>], scheme: &str, status: &mut Status) {
         client: pods.filter_map(|pod| client_url(pod, scheme)).collect(),
     };
     if let Some(first) = pools.first() {
-        // What `kubectl get` shows side by side is of one observation.
+        // `kubectl get` shows both, so they come from one observation.
         status.replicas = first.count_pods(|_| true);
         status.ready_replicas = first.count_pods(is_ready);
     }
@@ -26,7 +25,7 @@ pub fn report(pools: &[&Census<'_>], scheme: &str, status: &mut Status) {
     status.insecure = documents().any(|document| document.insecure);
 }
 
-/// Where any program that can reach the pod's address finds its client listener.
+/// The URL of the client listener at the pod's IP address.
 fn client_url(pod: &Pod, scheme: &str) -> Option<String> {
     let address = pod
         .status

@@ -1,4 +1,4 @@
-//! What tells one revision of a resource's pools from another, and the way back to the one before.
+//! Identifies the revision of a resource's pools, and restores the stable one.
 
 use quorate_api::Status;
 
@@ -6,7 +6,7 @@ use super::{Pool, build};
 use crate::planted::planted;
 use crate::{Env, template_digest};
 
-/// The templates of all pools, as the spec wants them.
+/// The joined template digests of all pools, as specified.
 pub(crate) fn template(pools: &[Pool], env: &Env) -> String {
     let digests = pools.iter().map(|pool| {
         let set = build::stateful_set(pool, &pool.specified(), env);
@@ -15,8 +15,8 @@ pub(crate) fn template(pools: &[Pool], env: &Env) -> String {
     digests.collect::<Vec<_>>().join("-")
 }
 
-/// What ran before, in place of what was taken back: whatever of the spec makes a pod. `read` makes pools of a spec; where that
-/// of before cannot be read any more, its image alone is put back.
+/// The pools after a rollback: everything that affects the pod template comes from the stable spec. `read` builds pools
+/// from a spec. If the stable spec is unusable, only its image is restored.
 pub(crate) fn back(
     pools: Vec<Pool>,
     stable: &Status,

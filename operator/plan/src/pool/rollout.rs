@@ -1,5 +1,5 @@
-//! A new revision goes to one member at a time, from the top: the partition says how far it may reach, also when a
-//! node dies. Who must hand over first does, to the lowest ordinal: it is restarted last.
+//! Rolling update, one member at a time from the highest ordinal. The StatefulSet partition limits its reach, even if a node
+//! dies. A leader first transfers leadership to the lowest ordinal, which restarts last.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::planted::planted;
 /// How long a new pod may take before the operator says that it does not start.
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A node that fails ends a process once.
+/// Restarts after which a canary counts as unhealthy. A node failure causes only one.
 const MOST_RESTARTS: i32 = 3;
 
 /// Whether any pod is not at the newest revision, or another template is about to be published.
@@ -24,7 +24,7 @@ pub fn is_needed(view: &View<'_>) -> bool {
     highest_outdated(view).is_some() || view.publishes
 }
 
-/// While another phase is busy no member may be restarted beside: what was granted and not used is taken back.
+/// Raises the partition to revoke an unused restart permission, so that no member restarts while another phase is busy.
 pub fn take_back(view: &View<'_>) -> Step {
     let granted = highest_outdated(view).filter(|ordinal| *ordinal >= view.partition());
     match granted.filter(|_| !view.publishes) {
@@ -62,7 +62,7 @@ pub fn roll(crew: &dyn Crew<'_>) -> Step {
     }
 }
 
-/// How many members may run the newest revision now. What is not noted yet has not begun.
+/// How many members may run the new revision now. Zero until the rollout is recorded in status.
 fn share(view: &View<'_>) -> i32 {
     let Some(course) = view.course().filter(|_| view.is_between_revisions()) else {
         return i32::MAX;
@@ -73,7 +73,7 @@ fn share(view: &View<'_>) -> i32 {
     }
 }
 
-/// How many run it, where this is the highest that does not.
+/// The number of updated members, given the highest outdated ordinal.
 fn updated(view: &View<'_>, outdated: i32) -> i32 {
     view.replicas().unwrap_or(0) - 1 - outdated
 }
@@ -89,7 +89,7 @@ pub fn has_reached(crew: &dyn Crew<'_>, members: i32) -> bool {
     }
 }
 
-/// No more members get it for now; those that did are waited for.
+/// Holds the partition, and waits for the updated members.
 fn hold(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
     let fence = Step::default().partition(crew.view().pool.name.name, ordinal + 1);
     match previous_is_back(crew, ordinal) {
@@ -102,7 +102,7 @@ fn hold(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
     }
 }
 
-/// The first member that had time to come up with the newest revision and did not, or ends again and again, with what it lacks.
+/// Describes the first updated member that did not become healthy in time, or restarts repeatedly.
 pub fn ailing(crew: &dyn Crew<'_>) -> Option<String> {
     let view = crew.view();
     view.members.values().rev().find_map(|member| {
@@ -117,7 +117,7 @@ pub fn ailing(crew: &dyn Crew<'_>) -> Option<String> {
     })
 }
 
-/// What a member lacks that did not come up.
+/// Why a member did not become healthy.
 pub fn lack<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> String {
     let view = crew.view();
     let wrong = other_version(view, member).map(|why| format!("it {why}"));
@@ -131,7 +131,7 @@ fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
     let (member, pool) = (view.member(ordinal), view.pool.name.name);
     let granted = ordinal >= view.partition();
     let allowed = previous_is_back(crew, ordinal).and_then(|()| may_restart(crew, &member));
-    // What was granted while it could be spared is taken back until it can be again.
+    // Revokes the restart permission while the member cannot be spared.
     let fence = || Step::default().partition(pool, ordinal + 1);
     match allowed {
         Ok(()) => {
@@ -168,8 +168,7 @@ fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
     }
 }
 
-/// Every pod is at the newest revision: nothing is left to fence. The last one to be restarted is waited for like the
-/// others.
+/// Lowers the partition to 0 once every pod is updated, and waits for the last restarted member.
 fn settle(crew: &dyn Crew<'_>) -> Step {
     let view = crew.view();
     let mut all = 0..view.replicas().unwrap_or(0);
@@ -191,7 +190,7 @@ fn settle(crew: &dyn Crew<'_>) -> Step {
     }
 }
 
-/// The members above this one are there at the new revision, and count.
+/// Checks that the members above this ordinal are updated and healthy.
 fn previous_is_back(crew: &dyn Crew<'_>, ordinal: i32) -> Result<(), Refusing> {
     if planted!(UpgradesTwoAtOnce) {
         return Ok(());
@@ -220,7 +219,7 @@ fn previous_is_back(crew: &dyn Crew<'_>, ordinal: i32) -> Result<(), Refusing> {
     Ok(())
 }
 
-/// Says that the revision goes no further, once the member had time to start.
+/// Marks the rollout as stalled once a member has exceeded [`START_TIMEOUT`].
 fn stop<'a>(crew: &dyn Crew<'a>, refused: &Refusing) -> Step {
     let view = crew.view();
     let late = |member: &&Member<'a>| is_late(crew, member);
@@ -233,7 +232,7 @@ fn stop<'a>(crew: &dyn Crew<'a>, refused: &Refusing) -> Step {
     }
 }
 
-/// A member that had time to start at the newest revision, and did not get there.
+/// Whether an updated member is still unhealthy after [`START_TIMEOUT`].
 fn is_late<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> bool {
     let view = crew.view();
     let old_enough = member.age(view.now).is_some_and(|age| age > PATIENCE);

@@ -1,4 +1,4 @@
-//! A new revision is judged by an AnalysisRun of Argo Rollouts, which asks Prometheus for what the operator would ask members.
+//! Canary analysis by an Argo Rollouts AnalysisRun, which queries Prometheus instead of the members.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_api::Progress;
@@ -8,10 +8,10 @@ use super::analysis::{Analysis, Counters, LEAST_ANSWERED, Span, Verdict};
 use crate::slo::{Bounds, Look, REVISION};
 use crate::{AnalysisRun, Argo, INSTANCE_ID};
 
-/// So long a run is kept when it is over, for people.
+/// How long a finished run is kept for inspection.
 const KEPT_SECONDS: u32 = 24 * 60 * 60;
 
-/// Argo Rollouts where it can, else the operator by what it asks the members itself.
+/// Uses Argo Rollouts if it is available, else the members' counters.
 pub(super) fn choose<'p, 'a>(argo: &'p Argo, counters: Counters<'p, 'a>) -> Box<dyn Analysis + 'p> {
     match argo {
         Argo::Judges {
@@ -28,19 +28,19 @@ pub(super) fn choose<'p, 'a>(argo: &'p Argo, counters: Counters<'p, 'a>) -> Box<
     }
 }
 
-/// By the run that status names.
+/// Analysis by the run named in status.
 struct Runs<'p, 'a> {
     counters: Counters<'p, 'a>,
-    /// Whom it asks.
+    /// The Prometheus URL.
     prometheus: &'p str,
-    /// The controller that is to run it.
+    /// The instance ID of the Argo Rollouts controller.
     instance: Option<&'p str>,
-    /// The run, if it was made.
+    /// The run, if it exists.
     run: Option<&'p AnalysisRun>,
 }
 
 impl Runs<'_, '_> {
-    /// The run itself: the same whenever it is asked for.
+    /// Builds the run. Deterministic.
     fn build(&self, name: &str, noted: &Progress, span: Span) -> Option<AnalysisRun> {
         let crews = self.counters.crews;
         let pool = crews.first()?.view().pool;
@@ -75,7 +75,7 @@ impl Runs<'_, '_> {
         Some(AnalysisRun::new(metadata, spec))
     }
 
-    /// What it found of the metrics that have this phase, in words.
+    /// Describes the run's metrics in this phase.
     fn found(&self, run: &AnalysisRun, phase: &str) -> String {
         let found = run.metrics(phase).map(|(name, value)| {
             let mut objectives = self.counters.course.objectives.iter();
@@ -127,7 +127,7 @@ impl Analysis for Runs<'_, '_> {
     }
 
     fn judge(&self, noted: &Progress, span: Span) -> Option<Verdict> {
-        // How much memory a member may take only its pod says, and no series.
+        // The memory limit is only in the pod spec, not in any series.
         if let Some((words, false)) = self.counters.hunger() {
             return Some(Verdict::Breaks(words));
         }
@@ -141,7 +141,7 @@ impl Analysis for Runs<'_, '_> {
             "Successful" => Some(Verdict::Keeps),
             "Failed" => Some(Verdict::Breaks(found())),
             "Inconclusive" => Some(Verdict::Unclear(found())),
-            // Prometheus did not answer: that says nothing of the revision.
+            // A Prometheus failure says nothing about the revision.
             "Error" => {
                 let why = self.run.map_or("", AnalysisRun::message);
                 let words = format!("AnalysisRun {name} could measure nothing: {why}");

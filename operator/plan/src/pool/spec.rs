@@ -1,4 +1,4 @@
-//! A pool as a kind specifies it: everything that its objects are built of, checked.
+//! The validated specification of a pool, from which its objects are built.
 
 use std::ops::Deref;
 
@@ -17,14 +17,14 @@ use crate::common::owner::Owner;
 use crate::common::pods;
 use crate::{Env, PoolStage, Template};
 
-/// The fragments that every kind's spec has, checked.
+/// The validated spec fields common to all kinds.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Basics {
-    /// Whose the objects are.
+    /// The resource that owns the objects.
     pub owner: Owner,
-    /// What the members shall run.
+    /// The image and version to run.
     pub release: Release,
-    /// The volume of each; none of members that keep nothing.
+    /// Each member's volume. `None` for stateless members.
     pub storage: Option<Checked<Storage>>,
     pub(crate) resources: Checked<Resources>,
     pub(crate) tls: Option<api::Tls>,
@@ -32,23 +32,22 @@ pub struct Basics {
     pub(crate) monitoring: api::Monitoring,
     pub(crate) slo: api::Slo,
     pub(crate) logging: api::Logging,
-    /// How members come to another revision.
+    /// `spec.rollout`.
     pub(crate) rollout: Option<api::RolloutSpec>,
-    /// Whether nothing may be changed.
+    /// `spec.paused`.
     pub paused: bool,
     pub(crate) pods: Checked<api::Pods>,
     pub(crate) overrides: Overrides,
-    /// Whether members are restarted whatever they say that it interrupts.
+    /// Whether [`IGNORE_BLOCKERS`] is set.
     pub heedless: bool,
     /// Whether the resource may adopt the claims of an earlier one.
     pub(crate) adopts_claims: bool,
 }
 
-/// Annotation of a resource: `true` restarts its members whatever they say that it interrupts. What the others of a group
-/// need still counts.
+/// Annotation of a resource: `true` ignores the members' restart blockers and the error budget. Quorum checks still apply.
 pub const IGNORE_BLOCKERS: &str = "quorate.dev/ignore-restart-blockers";
 
-/// The same fragments as they stand in a spec.
+/// The common spec fields before validation.
 pub(crate) struct Given<'s> {
     pub image: Option<&'s str>,
     pub version: Option<&'s str>,
@@ -66,7 +65,7 @@ pub(crate) struct Given<'s> {
 }
 
 impl Basics {
-    /// Checks what the rules of a CRD cannot see.
+    /// Validates what CRD rules cannot check.
     pub(crate) fn checked<K: Resource<DynamicType = ()>>(
         names: KindNames,
         meta: &ObjectMeta,
@@ -116,41 +115,41 @@ impl Basics {
 pub struct Program {
     /// The binary, which an image has on its PATH.
     pub binary: &'static str,
-    /// Where it listens. `peer`, `admin` and `health` have a meaning to the operator.
+    /// Its ports. The operator itself uses `peer`, `admin` and `health`.
     pub ports: Vec<Port>,
-    /// Whether it is told the zone of its node: members that share out what they keep do so over zones.
+    /// Whether it receives its node's zone, to spread replicas across zones.
     pub heeds_zones: bool,
-    /// Variables of its own; those that every member gets are added.
+    /// Kind-specific environment variables, in addition to the common ones.
     pub environment: Vec<(&'static str, String)>,
-    /// Secrets of its own.
+    /// Kind-specific Secrets.
     pub secrets: Vec<Secret>,
-    /// Lines of its configuration file; those that every member gets are added.
+    /// Kind-specific lines of the configuration file.
     pub config: String,
-    /// What it reads again when it changes.
+    /// A file that it reloads on change.
     pub live: Option<LiveFile>,
     /// How long a start may take, in seconds.
     pub starts_within: i32,
-    /// What its members may tell beside what those of every kind can.
+    /// Kind-specific problems that members may report.
     pub problems: &'static [Problem],
 }
 
-/// Something that may be wrong with a member of a kind.
+/// A kind-specific problem that a member may report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// As the member calls it.
+    /// The code in the member's status.
     pub code: &'static str,
-    /// Whether the resource is not as specified then; else clients do it to themselves.
+    /// Whether it makes the resource not Ready. False for problems that clients cause.
     pub is_grave: bool,
 }
 
-/// A file that a program reads again while it runs: to change it restarts nobody.
+/// A file that a program reloads at run time. Changing it restarts no pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LiveFile {
     /// Its name, beside the configuration file.
     pub name: &'static str,
     /// The variable that has its path.
     pub variable: &'static str,
-    /// What it says.
+    /// The file's content.
     pub content: String,
 }
 
@@ -159,7 +158,7 @@ pub struct LiveFile {
 pub struct Secret {
     /// The volume's name, `quorate-` and another word.
     pub volume: &'static str,
-    /// The Secret's.
+    /// The Secret's name.
     pub name: String,
     /// The folder of the files, which begins with `/etc/quorate-`.
     pub path: &'static str,
@@ -168,9 +167,9 @@ pub struct Secret {
 /// One StatefulSet of members, as specified.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pool {
-    /// What the resource says of all its members.
+    /// The spec fields shared by all pools.
     pub basics: Basics,
-    /// How the pool is called.
+    /// The pool's name.
     pub name: PoolName,
     /// Its StatefulSet's name, at most 48 characters: 52 leave room for the label that names a revision.
     pub set: String,
@@ -178,7 +177,7 @@ pub struct Pool {
     pub members: i32,
     /// What they run.
     pub program: Program,
-    /// How they come to it; none where nothing is said of that.
+    /// The rollout plan, if spec or status has one.
     pub(crate) course: Option<Course>,
 }
 
@@ -203,7 +202,7 @@ impl Pool {
         }
     }
 
-    /// The stage in which nothing is under way.
+    /// The steady-state stage.
     pub fn specified(&self) -> PoolStage {
         PoolStage {
             replicas: self.members,
@@ -214,8 +213,7 @@ impl Pool {
         }
     }
 
-    /// Its members run what another spec says of them. How many they are, what they keep, how they are reached and what they read
-    /// while they run stays.
+    /// Takes the pod template from `before`. Size, storage, Service, policies and the live file stay as specified.
     pub(super) fn running(self, before: Pool, release: Release) -> Self {
         let own = self.basics;
         Pool {

@@ -1,4 +1,4 @@
-//! A revision shows what it is worth when it leads: members that have it are made to, before they are analysed.
+//! Moves leadership and load to the canaries before analysis, so that the new revision is tested under real work.
 
 use quorate_wire::GiveWay;
 
@@ -7,19 +7,19 @@ use super::crew::Crew;
 use super::step::Step;
 use crate::Action;
 
-/// Whether one member leads all others, and one with the new revision could in its place.
+/// Whether the pool has a single leader and a canary is eligible to replace it.
 pub(super) fn could_lead(crew: &dyn Crew<'_>) -> bool {
     crew.leader().is_some() && new(crew).any(|member| crew.may_lead(member))
 }
 
-/// Asks the leader to give way to a member with the new revision.
+/// Transfers leadership to a healthy canary.
 pub(super) fn leadership(crew: &dyn Crew<'_>) -> Step {
     let heir = new(crew).find(|member| crew.may_lead(member) && crew.is_healthy(member));
     heir.map(|member| crew.lead_by(member)).unwrap_or_default()
 }
 
-/// Where many lead: what a member with the new revision lacks of its share, in words, and what gives it that. What another one with
-/// the new revision has is not lacking.
+/// For pools with many leaders: describes the load that a canary is missing, with the step that moves it there.
+/// Load held by another canary does not count as missing.
 pub(super) fn share(crew: &dyn Crew<'_>) -> Option<(String, Step)> {
     let view = crew.view();
     new(crew).find_map(|member| {
@@ -39,7 +39,7 @@ pub(super) fn share(crew: &dyn Crew<'_>) -> Option<(String, Step)> {
     })
 }
 
-/// Those with the new revision, from the top.
+/// The updated members, highest ordinal first.
 fn new<'c, 'a>(crew: &'c dyn Crew<'a>) -> impl Iterator<Item = &'c Member<'a>> {
     let view = crew.view();
     let members = view.members.values().rev();

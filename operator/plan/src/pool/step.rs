@@ -1,4 +1,4 @@
-//! What a phase of a decision wants. A phase is a function of what was observed; a decision is a list of them.
+//! [`Step`], the output of a reconcile phase. A phase is a pure function of the observation, and a decision is a list of phases.
 
 use std::collections::BTreeMap;
 
@@ -53,55 +53,55 @@ reasons! {
     INVALID_SPEC = "InvalidSpec",
 }
 
-/// A reason, and the same in words.
+/// A reason with its message.
 pub type Told = (Reason, String);
 
-/// A refusal in the making: its name, and what it waits for.
+/// A refusal with a message that says what it waits for.
 pub type Refusing = (Refusal, String);
 
 pub(crate) fn refuse<T>(refusal: Refusal, words: impl Into<String>) -> Result<T, Refusing> {
     Err((refusal, words.into()))
 }
 
-/// What a phase wants of a pool's StatefulSet; what it says nothing of stays as it is.
+/// A phase's change to a StatefulSet. Unset fields stay unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Change {
-    /// How many pods there are to be.
+    /// The replica count.
     pub replicas: Option<i32>,
-    /// Up to where they keep their revision.
+    /// The rolling update partition.
     pub partition: Option<i32>,
 }
 
-/// What a phase wants: nothing, if it is clear.
+/// The output of a phase. The default means that there is nothing to do.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Step {
     /// What is being done, or waited for: the phases that follow wait too.
     pub busy: Option<Told>,
-    /// Busy with something that those behind it need not wait for.
+    /// Whether later phases run although this one is busy.
     pub yields: bool,
     /// By the pool's name.
     pub sets: BTreeMap<&'static str, Change>,
-    /// Acts, in their order.
+    /// Actions, in execution order.
     pub actions: Vec<Action>,
     /// What was not done and why.
     pub refusals: Vec<Refused>,
-    /// What people are told.
+    /// Events to emit.
     pub events: Vec<Event>,
     /// The pool and the ordinal at which the revision that is being rolled out stopped.
     pub stopped: Option<(&'static str, i32)>,
-    /// What status is to say of the formation of a group, from now on.
+    /// The group's bootstrap state, to write to status.
     pub group: Option<Formation>,
-    /// What it is to say of how far a revision has come.
+    /// The rollout progress, to write to status.
     pub progress: Option<Progress>,
-    /// Who is to judge it, where that is not there yet.
+    /// The AnalysisRun to create.
     pub analysis: Option<AnalysisRun>,
 }
 
-/// A phase, handed what the phases before it wanted.
+/// A phase. Its argument is the combined step of the earlier phases.
 pub type Phase<'p> = &'p dyn Fn(&Step) -> Step;
 
 impl Step {
-    /// One after another, until one is busy: those behind it wait for a later round.
+    /// Runs phases in order until one is busy. The rest wait for a later reconcile.
     pub fn first_busy(phases: &[Phase<'_>]) -> Self {
         let mut wanted = Step::default();
         for phase in phases {
@@ -115,7 +115,7 @@ impl Step {
         wanted
     }
 
-    /// Waits, for what these words say.
+    /// A busy step with this reason and message.
     pub fn waits(reason: Reason, words: impl Into<String>) -> Self {
         Step {
             busy: Some((reason, words.into())),
@@ -123,7 +123,7 @@ impl Step {
         }
     }
 
-    /// Acts that keep nothing from going on.
+    /// Actions that do not block later phases.
     pub fn acts(actions: impl IntoIterator<Item = Action>) -> Self {
         Step {
             actions: actions.into_iter().collect(),
@@ -131,7 +131,7 @@ impl Step {
         }
     }
 
-    /// Notes a refusal that keeps nothing from going on.
+    /// A refusal that does not block later phases.
     pub fn refused((refusal, message): Refusing) -> Self {
         Step {
             refusals: vec![Refused { refusal, message }],
@@ -139,7 +139,7 @@ impl Step {
         }
     }
 
-    /// An everyday event.
+    /// A normal event.
     pub fn told(reason: Reason, message: impl Into<String>) -> Self {
         Step {
             events: vec![Event {
@@ -151,7 +151,7 @@ impl Step {
         }
     }
 
-    /// Carries out acts that a predicate allowed, and says so; or notes the refusal. Busy in either case.
+    /// The actions and an event if `allowed`, else the refusal. Busy in both cases.
     pub fn attempt(
         reason: Reason,
         allowed: Result<(), Refusing>,
@@ -172,7 +172,7 @@ impl Step {
         }
     }
 
-    /// Notes how far a revision has come: nothing is done on it before status says so.
+    /// Records rollout progress. It takes effect only once it is observed in status.
     pub fn notes(progress: Progress) -> Self {
         Step {
             progress: Some(progress),
@@ -180,19 +180,19 @@ impl Step {
         }
     }
 
-    /// So many pods in this pool.
+    /// Sets a pool's replica count.
     pub fn replicas(mut self, pool: &'static str, replicas: i32) -> Self {
         self.sets.entry(pool).or_default().replicas = Some(replicas);
         self
     }
 
-    /// The pods of this pool below an ordinal keep their revision.
+    /// Sets a pool's partition. Pods below it keep their revision.
     pub fn partition(mut self, pool: &'static str, partition: i32) -> Self {
         self.sets.entry(pool).or_default().partition = Some(partition);
         self
     }
 
-    /// Both: the first to be busy says what it is about, the later of two changes holds.
+    /// Merges two steps. The first busy reason wins, and the later StatefulSet change wins.
     pub fn and(mut self, other: Self) -> Self {
         self.yields = match (self.is_busy(), other.is_busy()) {
             (false, false) => self.yields || other.yields,
@@ -218,7 +218,7 @@ impl Step {
         self
     }
 
-    /// What follows unless this one is busy.
+    /// Merges `other` unless this step is busy.
     pub fn and_unless_busy(self, other: impl FnOnce() -> Self) -> Self {
         if self.is_busy() {
             self
@@ -227,7 +227,7 @@ impl Step {
         }
     }
 
-    /// What else is wanted where this one is busy.
+    /// Merges `other` if this step is busy.
     pub fn and_while_busy(self, other: impl FnOnce() -> Self) -> Self {
         if self.is_busy() {
             self.and(other())
@@ -236,18 +236,18 @@ impl Step {
         }
     }
 
-    /// Whether the phases behind it wait.
+    /// Whether later phases must wait.
     pub fn is_busy(&self) -> bool {
         self.busy.is_some() && !self.yields
     }
 
-    /// The same, and those behind it need not wait.
+    /// Lets later phases run although this step is busy.
     pub fn yielding(mut self) -> Self {
         self.yields = true;
         self
     }
 
-    /// Whether it is busy with this.
+    /// Whether it is busy for this reason.
     pub fn is_busy_with(&self, reason: Reason) -> bool {
         self.busy.as_ref().is_some_and(|(busy, _)| *busy == reason)
     }

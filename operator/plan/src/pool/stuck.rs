@@ -1,4 +1,4 @@
-//! Why a pod does not come to run, where its member can say nothing yet.
+//! Diagnoses pods that do not start, from the status of containers, claims and scheduling.
 
 use std::time::Duration;
 
@@ -25,13 +25,13 @@ const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 /// Part of the scheduler's message for a pod that waits for a volume. It outlasts the binding until the scheduler retries.
 const WAITS_FOR_VOLUME: &str = "unbound immediate PersistentVolumeClaims";
 
-/// Of a line that a container wrote, in characters.
+/// The longest container log line that a message quotes.
 const LONGEST: usize = 500;
 
-/// What kubelets say of a container that ends again and again.
+/// The waiting reason of a container that crashes repeatedly.
 const CRASHED: &str = "CrashLoopBackOff";
 
-/// What kubelets say of a container that is only on its way.
+/// Waiting reasons that are not failures.
 const ON_ITS_WAY: [&str; 4] = [
     "ContainerCreating",
     "PodInitializing",
@@ -39,7 +39,7 @@ const ON_ITS_WAY: [&str; 4] = [
     "Stopped",
 ];
 
-/// The first thing that keeps a pod from running, from the container to the object that was never made.
+/// The first cause that keeps a pod from running: container, claim, scheduling, or denied pod creation.
 pub fn reason(view: &View<'_>) -> Option<Told> {
     let mut members = view.members.values();
     let found = members.find_map(|member| {
@@ -65,8 +65,8 @@ pub fn reason(view: &View<'_>) -> Option<Told> {
     })
 }
 
-/// What the kubelet says of a container that does not start. Once that was said it holds until the member answers: one that
-/// ends again and again runs in between.
+/// Why a container does not start. Once reported, this holds until the member responds, because a crash-looping container
+/// runs between crashes.
 pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let status = member.pod?.status.as_ref()?;
     let comes_and_goes = member.status.is_none()
@@ -90,7 +90,7 @@ pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
             format!(" after {why} (exit code {})", ended.exit_code)
         });
         let message = match ended.and_then(|ended| ended.reason.as_deref()) {
-            // What it wrote last has nothing to do with it.
+            // The last log line is unrelated to an OOM kill.
             Some("OOMKilled") => Some("raise its memory limit"),
             _ => ended
                 .and_then(last_words)
@@ -101,7 +101,7 @@ pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     })
 }
 
-/// The end of what a container wrote before it ended: why it did.
+/// The last line of a container's termination message, which usually gives the cause.
 fn last_words(ended: &ContainerStateTerminated) -> Option<&str> {
     let mut lines = ended.message.as_deref()?.lines().map(str::trim);
     let last = lines.rfind(|line| !line.is_empty())?;

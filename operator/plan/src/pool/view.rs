@@ -1,4 +1,4 @@
-//! A pool as it was observed, in the terms of what is wanted.
+//! [`View`]: the desired and the observed state of one pool.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -19,37 +19,37 @@ use super::step::Reason;
 use crate::planted::planted;
 use crate::{Argo, Budget, Env, Observed, PoolStage, TEMPLATE_DIGEST, Template, template_digest};
 
-/// One pool and what was seen of it.
+/// The desired and the observed state of one pool.
 pub struct View<'a> {
-    /// As it is specified.
+    /// The pool as specified.
     pub pool: &'a Pool,
-    /// What its objects are built in.
+    /// The build environment.
     pub env: &'a Env,
     /// When it was observed.
     pub now: Timestamp,
-    /// The status of before.
+    /// The resource's stored status.
     pub old: Option<&'a Status>,
-    /// Our own writes that the observation does not show yet.
+    /// The operator's writes that the observation does not reflect yet.
     pub behind: &'a [String],
-    /// Why a missing pod could not be made.
+    /// Why a missing pod could not be created.
     pub denial: Option<&'a str>,
     /// What is wrong with the Secret that holds the certificates.
     pub secret: Option<&'a CertificateFault>,
-    /// How it stands with what the resource promises.
+    /// The error budget.
     pub budget: Option<Budget>,
-    /// What members show Prometheus, by the pod's name.
+    /// Each member's Prometheus metrics text, by pod name.
     pub shown: &'a BTreeMap<String, String>,
-    /// Whether Argo Rollouts can judge a revision.
+    /// Whether Argo Rollouts is available.
     pub argo: &'a Argo,
-    /// The living StatefulSet.
+    /// The live StatefulSet.
     pub set: Option<&'a StatefulSet>,
-    /// Who is there.
+    /// The observed members.
     pub census: Census<'a>,
-    /// The living StatefulSet carries another template than the wanted one, which takes its place now.
+    /// The live StatefulSet's template differs from the desired one, which this reconcile applies.
     pub publishes: bool,
 }
 
-/// Whether a StatefulSet's controller has seen the latest spec: until then its status speaks of another one.
+/// Whether the StatefulSet controller has observed the latest generation. Until then its status is stale.
 pub(crate) fn is_synced(set: &StatefulSet) -> bool {
     let status = set.status.as_ref();
     status.and_then(|status| status.observed_generation) == set.metadata.generation
@@ -104,8 +104,7 @@ impl<'a> View<'a> {
         self.pool.members
     }
 
-    /// How the members come to the newest revision, where anything is said of that. Where nobody ever served there is nothing
-    /// to be spared, and nothing to go back to.
+    /// The active rollout plan. `None` if no member has ever served: there are no clients to protect and no rollback target.
     pub(super) fn course(&self) -> Option<&'a Course> {
         let course = self.pool.course.as_ref();
         let course = course.filter(|course| course.spec.is_some() && !course.is_rejected)?;
@@ -113,13 +112,13 @@ impl<'a> View<'a> {
         (ran || self.members.values().any(Member::is_ready)).then_some(course)
     }
 
-    /// Whether what the spec asks for was taken back, and the members run what ran before.
+    /// Whether the specified revision was rolled back.
     pub fn is_taken_back(&self) -> bool {
         let course = self.pool.course.as_ref();
         course.is_some_and(|course| course.is_rejected)
     }
 
-    /// How long ago that was.
+    /// The time since the rollback.
     pub fn taken_back_for(&self) -> Option<Duration> {
         let rollout = self.old.and_then(|old| old.rollout.as_ref());
         let progress = rollout.and_then(|rollout| rollout.progress.as_ref());
@@ -127,12 +126,12 @@ impl<'a> View<'a> {
         Duration::try_from(self.now.duration_since(since.0)).ok()
     }
 
-    /// The digest of the living StatefulSet's template.
+    /// The digest of the live StatefulSet's template.
     pub(super) fn template(&self) -> Option<&'a str> {
         digest(self.set?)
     }
 
-    /// Whether the members are to run again what they ran before the stable revision.
+    /// Whether the template reverts to the revision before the stable one.
     pub(super) fn returns(&self) -> bool {
         let mut earlier = self.old.into_iter().flat_map(|old| &old.earlier_templates);
         earlier.any(|earlier| Some(earlier.as_str()) == self.template())
@@ -142,12 +141,12 @@ impl<'a> View<'a> {
         self.set.and_then(|set| set.spec.as_ref())
     }
 
-    /// How many pods the living StatefulSet is to have.
+    /// The live StatefulSet's replica count.
     pub fn replicas(&self) -> Option<i32> {
         self.spec().map(|spec| spec.replicas.unwrap_or(1))
     }
 
-    /// The living StatefulSet's partition.
+    /// The live StatefulSet's partition.
     pub fn partition(&self) -> i32 {
         let strategy = self.spec().and_then(|spec| spec.update_strategy.as_ref());
         strategy
@@ -155,29 +154,29 @@ impl<'a> View<'a> {
             .unwrap_or(0)
     }
 
-    /// The size that the living StatefulSet's claim template asks for.
+    /// The size in the live StatefulSet's claim template.
     pub fn template_size(&self) -> Option<&'a Quantity> {
         let templates = self.spec()?.volume_claim_templates.as_ref()?;
         requested(templates.first()?)
     }
 
-    /// How many pods there are. A StatefulSet that was made anew around its pods has not counted them yet.
+    /// The number of observed pods. The status of a recreated StatefulSet does not count them yet.
     pub fn pods(&self) -> i32 {
         self.count_pods(|_| true)
     }
 
-    /// Whether pods are gone that the StatefulSet's controller still counted: it is about to make them anew.
+    /// Whether the StatefulSet's status counts pods that are gone. Its controller is about to recreate them.
     pub fn lacks_pods(&self) -> bool {
         let counted = self.set_status().map(|status| status.replicas);
         counted.is_some_and(|counted| self.pods() < counted)
     }
 
-    /// Whether somebody took the StatefulSet away from its pods, which may go on serving.
+    /// Whether the StatefulSet was deleted and left its pods, which may still serve.
     pub fn lacks_set(&self) -> bool {
         self.set.is_none() && self.pods() > 0
     }
 
-    /// How many of the pods the Services lead to: a kubelet learns later than the operator that its member serves.
+    /// The number of Ready pods, which the Services route to. It lags behind the members' own status.
     pub fn ready_pods(&self) -> i32 {
         self.count_pods(is_ready)
     }
@@ -201,7 +200,7 @@ impl<'a> View<'a> {
         planted!(TrustsUnseenSpec) || self.set.is_none_or(is_synced)
     }
 
-    /// How many pods there can be without one that comes into the hands of an earlier resource's claim.
+    /// The highest replica count at which no pod mounts the claim of an earlier resource.
     pub fn room(&self) -> i32 {
         let mut taken = self.members.values();
         taken
@@ -214,7 +213,7 @@ impl<'a> View<'a> {
         member.revision().is_some() && member.revision() == self.update_revision()
     }
 
-    /// Whether a member runs what was overtaken by a newer revision before the cluster was well with it.
+    /// Whether a member runs a revision that was superseded before it became stable.
     pub fn is_overtaken(&self, member: &Member<'_>) -> bool {
         let revision = member.revision();
         let stable = self.old.and_then(|old| old.stable.as_ref());
@@ -224,12 +223,12 @@ impl<'a> View<'a> {
         revision.is_some() && !is_known && !self.is_at_update(member)
     }
 
-    /// Whether the pods are to be of two revisions.
+    /// Whether the current and the update revision differ.
     pub fn is_between_revisions(&self) -> bool {
         self.current_revision() != self.update_revision()
     }
 
-    /// Whether the members run what the resource was well with last, and nothing else is on its way to them.
+    /// Whether the members run the stable revision and no rollout is pending.
     pub fn is_settled(&self) -> bool {
         let stays = self.old.is_some_and(|old| {
             let is_over = old.rollout.is_none() || self.is_taken_back();
@@ -238,7 +237,7 @@ impl<'a> View<'a> {
         stays && !self.publishes && !self.is_between_revisions()
     }
 
-    /// Whether the last status says that something is wrong, for one of these reasons.
+    /// Whether the stored status is `Degraded` for one of these reasons.
     pub fn was_told(&self, reasons: &[Reason]) -> bool {
         let degraded = self
             .old
@@ -248,9 +247,8 @@ impl<'a> View<'a> {
         })
     }
 
-    /// Leaves everything as it is, but for what has drifted: pods that are counted on (there are `floor`) come back, and a
-    /// template that is not the wanted one is replaced, fenced off in the same write (two writes would be a race that rolls
-    /// pods).
+    /// The stage that only corrects drift. It keeps at least `min_replicas` pods and applies the desired template. A new template
+    /// raises the partition in the same write, because pods could roll between two writes.
     pub fn base(&self, floor: i32) -> PoolStage {
         let replicas = self
             .replicas()
@@ -258,7 +256,7 @@ impl<'a> View<'a> {
             .min(self.room())
             .max(floor);
         let partition = match self.set {
-            // Around pods that are there, of whatever revision: they are fenced off as from a new template.
+            // Existing pods may be at any revision, so fence them as for a new template.
             None if (self.lacks_set() || floor > 0) && !planted!(NoFence) => replicas,
             None => 0,
             Some(_) if !self.publishes || planted!(NoFence) => self.partition(),
@@ -278,7 +276,7 @@ impl<'a> View<'a> {
     }
 }
 
-/// Whether the living StatefulSet was applied with the template that is wanted.
+/// Whether the live StatefulSet was applied with the desired template.
 fn carries(set: &StatefulSet, view: &View<'_>) -> bool {
     let stage = PoolStage {
         defers_anti_affinity: spread::defers_anti_affinity(view),

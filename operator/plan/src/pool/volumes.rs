@@ -1,6 +1,6 @@
-//! Volumes grow in two steps. The claims first, whatever else is under way: a member whose disk is full may be what
-//! everything else waits for. Then the StatefulSet, whose claim template is immutable: it is taken away without its pods
-//! and made anew around them, so that members that come later begin at the new size.
+//! Volume expansion, in two steps. Claims are resized first, even during other changes, which may be waiting for a member
+//! with a full disk. Then the StatefulSet is deleted without its pods and recreated, because its claim template is immutable
+//! and later members must start at the new size.
 
 use std::time::Duration;
 
@@ -20,20 +20,19 @@ use crate::planted::planted;
 /// How long an expansion may run without an error or a result before it is reported.
 const EXPANSION_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// The StatefulSet was taken away from its pods by this operator or one before it, which must come back to the end:
-/// without a StatefulSet no pod comes back that dies.
+/// Whether an operator orphaned the pods and has not recreated the StatefulSet yet. Until it does, no dead pod is replaced.
 pub fn is_without_set(view: &View<'_>) -> bool {
     let mut members = view.members.values();
     view.set.is_none() && members.any(|member| is_owned(view, member))
 }
 
-/// The StatefulSet is on its way out: nothing can be applied to it.
+/// Whether the StatefulSet is terminating. Nothing can be applied to it.
 pub fn set_is_going(view: &View<'_>) -> bool {
     view.set
         .is_some_and(|set| set.metadata.deletion_timestamp.is_some())
 }
 
-/// Asks for larger volumes, as the last acts of a round: one that is refused keeps no other act from being made.
+/// Requests larger volumes. These are the last actions of a reconcile, so that a denied one blocks no other.
 pub fn grow(view: &View<'_>) -> Step {
     let Some(wanted) = wanted(view) else {
         return Step::default();
@@ -56,8 +55,8 @@ pub fn grow(view: &View<'_>) -> Step {
     smaller.fold(Step::default(), Step::and)
 }
 
-/// When all volumes are there at their size, and nothing else is under way, the StatefulSet gets the size too. `before` is
-/// what was decided already: it is carried out and seen first.
+/// Recreates the StatefulSet with the new size once all volumes have it and nothing else is in progress. The actions in
+/// `before` must be executed and observed first.
 pub fn renew(crew: &dyn Crew<'_>, before: &Step) -> Step {
     let view = crew.view();
     let Some(wanted) = wanted(view) else {
@@ -150,7 +149,7 @@ fn expansion_error(view: &View<'_>, pod: &str, claim: &PersistentVolumeClaim) ->
     })
 }
 
-/// A StatefulSet that was made anew around the pods owns them: what deletes it deletes them, as ever.
+/// Removes the resource's owner reference from pods that the recreated StatefulSet has adopted.
 fn give_back(view: &View<'_>) -> Step {
     let uid = view.set.and_then(|set| set.metadata.uid.as_deref());
     let adopted = view
@@ -191,13 +190,13 @@ fn is_owned_by(member: &Member<'_>, uid: &str) -> bool {
     owners.into_iter().flatten().any(|owner| owner.uid == uid)
 }
 
-/// The claims of members that are there, each with the name of its pod.
+/// The claims of members that have a pod, each with the pod's name.
 fn claims<'v>(view: &'v View<'_>) -> impl Iterator<Item = (String, &'v PersistentVolumeClaim)> {
     let there = view.members.values().filter(|member| member.pod.is_some());
     there.filter_map(|member| Some((view.pod_name(member.ordinal), member.claim?)))
 }
 
-/// None where the host tells none.
+/// The claim's actual size, if the host reports it.
 fn capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
     claim.status.as_ref()?.capacity.as_ref()?.get("storage")
 }

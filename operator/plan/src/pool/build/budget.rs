@@ -1,4 +1,4 @@
-//! How many members may be evicted at a time.
+//! The PodDisruptionBudget.
 
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -6,11 +6,11 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use crate::common::owner::matching;
 use crate::pool::Pool;
 
-/// One, however many there are. Of a group, Ready means a voter within its lag bound, so the budget counts what a
-/// quorum is made of; of five members two could go, but then the next failure would stop the group.
+/// Allows one eviction at a time. In a Raft group, Ready means a voter within its lag bound, so the budget protects the quorum.
+/// Five members could lose two, but the next failure would then stop the group.
 ///
-/// One of one, too: a group of one has no quorum to keep, and a budget of none would hold up the drain of its node for
-/// ever. Its volume stays; only the time of a restart is lost.
+/// A single member may be evicted too. It has no quorum to protect, and a budget of zero would block node drains forever.
+/// Its volume stays, so the cost is one restart.
 ///
 /// Members that are not Ready are evicted only while the others suffice (`IfHealthyBudget`): they may hold entries
 /// that a quorum needs.

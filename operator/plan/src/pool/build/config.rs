@@ -1,5 +1,5 @@
-//! The members' configuration file. What differs from pod to pod, and every path, comes by environment instead (see
-//! `members`): the file is the same for all, and the embedded host can put the paths where it likes.
+//! The members' configuration file, which is the same for all pods. Per-pod values and paths come from environment variables,
+//! so that the embedded host can relocate the paths.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use quorate_api::LogFormat;
@@ -54,7 +54,7 @@ fn yaml(pool: &Pool) -> String {
     )
 }
 
-/// Requests under way may take a third of the grace period; the rest is for handing over and for closing files.
+/// In-flight requests get a third of the grace period. The rest is for the leadership transfer and closing files.
 fn drain_timeout_ms(pool: &Pool) -> i64 {
     pool.pods.termination_grace_period_seconds * 1000 / 3
 }

@@ -1,4 +1,4 @@
-//! The Kubernetes objects of a pool. Pure, and cannot fail: what could was checked when its resource was.
+//! Builds the Kubernetes objects of a pool. Pure and infallible, because the spec is validated.
 
 mod budget;
 mod config;
@@ -44,7 +44,7 @@ impl Pool {
     }
 }
 
-/// An account without rights, so that a member that was broken into can ask the API server nothing.
+/// A ServiceAccount without permissions or token, so that a compromised member cannot use the API server.
 fn service_account(pool: &Pool) -> ServiceAccount {
     ServiceAccount {
         metadata: pool.meta(""),

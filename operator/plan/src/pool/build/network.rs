@@ -1,4 +1,4 @@
-//! Who may talk to whom.
+//! The NetworkPolicy.
 
 use k8s_openapi::api::networking::v1::{
     NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -14,8 +14,8 @@ use crate::pool::{Audience, Pool};
 const OPERATOR: [(&str, &str); 1] = [("app.kubernetes.io/name", "quorate-operator")];
 const NAMESPACE: &str = "kubernetes.io/metadata.name";
 
-/// Clients and the kubelet come from anywhere; peers are members of the resource only; the admin listener is for the
-/// operator and for members. It is the second lock beside certificates, and the only one without them.
+/// Client and health ports are open to all, peer ports to members, and the admin port to members and the operator.
+/// This is a second defence besides mutual TLS, and the only one without it.
 pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
     let members = NetworkPolicyPeer {
         pod_selector: Some(matching(pool.owner.all())),

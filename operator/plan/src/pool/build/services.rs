@@ -1,4 +1,4 @@
-//! The two Services: one that peers find each other by, one for clients.
+//! The headless peer Service and the client Service.
 
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -7,8 +7,7 @@ use quorate_api::ServiceType;
 use crate::common::names::{CLIENT, PEERS};
 use crate::pool::{Audience, Pool};
 
-/// A name per member. Names of members that are not ready are published too: a group that has yet to elect a leader
-/// is not ready, and could never become so if its members did not find each other.
+/// Gives each member a DNS name, even if it is not Ready: members must find each other to elect their first leader.
 pub(super) fn peers(pool: &Pool) -> Service {
     let spec = ServiceSpec {
         cluster_ip: Some("None".into()),
@@ -24,7 +23,7 @@ pub(super) fn peers(pool: &Pool) -> Service {
     }
 }
 
-/// Any Ready member serves any request. None of a pool that serves no clients.
+/// The client Service. Any Ready member serves any request. `None` if the pool has no client port.
 pub(super) fn client(pool: &Pool) -> Option<Service> {
     let ports = ports(pool, |audience| audience == Audience::Clients);
     let mut metadata = pool.meta(CLIENT);
@@ -60,7 +59,7 @@ fn service_port(name: &str, port: i32) -> ServicePort {
     ServicePort {
         name: Some(name.into()),
         port,
-        // By name, so that it is the pod that says which number that is.
+        // By name, so that each pod defines the number.
         target_port: Some(IntOrString::String(name.into())),
         protocol: Some("TCP".into()),
         ..ServicePort::default()

@@ -53,7 +53,7 @@ pub(crate) fn stateful_set(pool: &Pool, stage: &PoolStage, env: &Env) -> Statefu
             selector: matching(pool.selector()),
             template: template(pool, stage, &config, env),
             volume_claim_templates: claim.map(|claim| vec![claim]),
-            // In order, a member would wait for one before it that waits for a quorum.
+            // With `OrderedReady`, the first pod would wait for a quorum of pods that are not created yet.
             pod_management_policy: Some("Parallel".into()),
             update_strategy: Some(StatefulSetUpdateStrategy {
                 type_: Some("RollingUpdate".into()),
@@ -62,10 +62,10 @@ pub(crate) fn stateful_set(pool: &Pool, stage: &PoolStage, env: &Env) -> Statefu
                     ..RollingUpdateStatefulSetStrategy::default()
                 }),
             }),
-            // A process that ends right after it was Ready does not count; caught up or not is asked of the member.
+            // Ignores a process that exits right after becoming Ready. The operator checks catch-up separately.
             min_ready_seconds: Some(2),
             revision_history_limit: Some(5),
-            // The operator deletes claims itself, by the resource's policy and only when the group has let go.
+            // The operator deletes claims itself, by the retention policy and only after the member has left the group.
             persistent_volume_claim_retention_policy: Some(
                 StatefulSetPersistentVolumeClaimRetentionPolicy {
                     when_deleted: retain(),
@@ -177,18 +177,18 @@ fn container(pool: &Pool, release: &Release, env: &Env) -> Container {
         env: Some(environment(pool, env)),
         resources: Some(pods::requirements(&pool.resources)),
         startup_probe: Some(probe("/livez", 1, 2, pool.program.starts_within)),
-        // A restart interrupts: only a member that has not answered for a minute is taken for wedged.
+        // Restarts are disruptive, so a member counts as hung only after a minute.
         liveness_probe: Some(probe("/livez", 10, 5, 6)),
         readiness_probe: Some(probe("/readyz", 2, 2, 2)),
         security_context: Some(pods::restricted()),
-        // What it said last before it ended is what a condition tells people.
+        // Conditions quote the last log line of a crashed container.
         termination_message_policy: Some("FallbackToLogsOnError".into()),
         volume_mounts: Some(mounts(pool, env)),
         ..Container::default()
     }
 }
 
-/// What differs from pod to pod, and where things lie. The order matters: a variable may only use earlier ones.
+/// Per-pod values and paths. The order matters: a variable may only reference earlier ones.
 fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
     let mut variables = vec![
         of_pod("QUORATE_NAME", "metadata.name"),
@@ -202,7 +202,7 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
         variables.push(plain("QUORATE_PEER_ADDRESS", &address));
     }
     if pool.program.heeds_zones {
-        // Of a pod without the label it is empty, which says nothing.
+        // Empty if the pod lacks the label, which means that the zone is unknown.
         let label = format!("metadata.labels['{}']", pods::ZONE);
         variables.push(of_pod("QUORATE_ZONE", &label));
     }
@@ -308,7 +308,7 @@ fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
         name: volume.into(),
         secret: Some(SecretVolumeSource {
             secret_name: Some(name.clone()),
-            // For the member's own group, nobody else.
+            // Readable only by the owner and the member's group.
             default_mode: Some(0o440),
             ..SecretVolumeSource::default()
         }),
