@@ -1,4 +1,4 @@
-//! The commands against a running `up`.
+//! Tests of the CLI's commands against a running `up`.
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
@@ -133,7 +133,7 @@ fn a_file_that_does_not_state_the_members_does_not_own_them() {
     host.start(&["-f", file, "--image", &image]);
     host.wait_running(5);
     assert_eq!(host.json(&[KIND, "fake"])["spec"]["members"], 5);
-    // One that states them takes them back, and says so.
+    // A manifest that sets the field takes it over again, and warns.
     let manifest = host.manifest(3);
     let output = host.run("apply", &["-f", manifest.to_str().unwrap()]);
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -242,7 +242,7 @@ fn a_deleted_resource_takes_its_pods_with_it_and_leaves_the_data() {
     }
     assert_eq!(host.json(&["pvc"])["items"].as_array().unwrap().len(), 3);
     assert_eq!(host.starts().len(), 3);
-    // Whoever wants the name again can give the data up.
+    // The user can delete the claims to free the name.
     host.ok("delete", &["pvc", "data-fake-rcl-0"]);
     host.wait_for("the claim to go", Duration::from_secs(10), |host| {
         (host.json(&["pvc"])["items"].as_array()?.len() == 2).then_some(())
@@ -258,7 +258,7 @@ fn an_object_that_another_hand_changed_keeps_its_owner_and_is_put_back() {
     let text = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: fake-rcl-config}\ndata: {a: b}\n";
     std::fs::write(&file, text).unwrap();
     host.ok("apply", &["-f", file.to_str().unwrap()]);
-    host.wait_for("the content of before", Duration::from_secs(10), |host| {
+    host.wait_for("the original content", Duration::from_secs(10), |host| {
         let now = host.json(&["configmap", "fake-rcl-config"]);
         assert_eq!(
             now["metadata"]["ownerReferences"],

@@ -1,4 +1,4 @@
-//! What cannot work is said plainly, and the exit code is not 0.
+//! Tests that failures print a clear error and exit with a non-zero code.
 
 use std::net::TcpListener;
 
@@ -25,7 +25,7 @@ fn without_an_up_every_command_says_that_nothing_supervises() {
             "{command}: {said}"
         );
     }
-    // The same where an `up` was and was killed.
+    // The same after an `up` was killed.
     let mut host = Host::new();
     let members = host.start_three();
     host.signal_up(Signal::KILL);
@@ -84,7 +84,7 @@ fn a_missing_binary_is_named() {
     let file = manifest.to_str().unwrap();
     let said = host.refused("up", &["-f", file, "--image", "x=/none/such"]);
     assert!(said.contains("/none/such"), "{said}");
-    // A copy of `quorate` in a folder of its own has no members beside it.
+    // A copy of `quorate` in its own folder has no member binaries next to it.
     let alone = host.folder.path().join("quorate");
     std::fs::copy(env!("CARGO_BIN_EXE_quorate"), &alone).unwrap();
     let output = loop {
@@ -94,7 +94,7 @@ fn a_missing_binary_is_named() {
             .env("PATH", "/none")
             .output();
         match output {
-            // A process that another test starts has the copy open, too, until it is its own program.
+            // A child forked by another test also holds the copy open until it execs.
             Err(error) if error.kind() == std::io::ErrorKind::ExecutableFileBusy => {}
             output => break output.unwrap(),
         }
@@ -130,7 +130,7 @@ fn one_port_of_three_in_use_is_named() {
     host.signal_up(Signal::TERM);
     host.wait_up();
     let _taken = TcpListener::bind((address.as_str(), 7071)).unwrap();
-    // Where some are Ready it goes on without the one.
+    // If any member were Ready, `up` would continue without this one.
     let said = host.refused("up", &["--image", &host.image("unready")]);
     assert!(said.contains("7071") && said.contains(&address), "{said}");
 }

@@ -1,4 +1,4 @@
-//! A state folder, its `up`, and the resource that the tests run.
+//! Test fixture: a state folder, its `up` process, and a resource with fake members.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-/// Any kind will do; this is the first.
+/// The tests do not depend on the kind.
 pub const KIND: &str = "raftcluster";
 
 pub struct Host {
@@ -45,12 +45,12 @@ impl Host {
         self.state.clone()
     }
 
-    /// From here on the state folder is this one, beside the first.
+    /// Switches to another state folder next to the first.
     pub fn use_state(&mut self, name: &str) {
         self.state = self.folder.path().join(name);
     }
 
-    /// A file with a resource of so many members.
+    /// Writes a manifest with this many members.
     pub fn manifest(&self, members: u32) -> PathBuf {
         self.manifest_with(&format!("members: {members}"))
     }
@@ -64,7 +64,7 @@ impl Host {
         file
     }
 
-    /// A program that is the fake member in this mode.
+    /// Writes a script that runs the fake member in this mode.
     pub fn member(&self, mode: &str) -> PathBuf {
         let quorate = PathBuf::from(env!("CARGO_BIN_EXE_quorate"));
         let fake = quorate.parent().unwrap().join("examples/fake-member");
@@ -83,7 +83,7 @@ impl Host {
         script
     }
 
-    /// `--image` for the image that a resource without one gets.
+    /// The `--image` value that maps the default image to the fake member.
     pub fn image(&self, mode: &str) -> String {
         format!(
             "quorate:{}={}",
@@ -108,7 +108,7 @@ impl Host {
         self.up = Some(command.spawn().unwrap());
     }
 
-    /// [`Host::start`] in a terminal of its own, of which this is the keyboard.
+    /// [`Host::start`] in a pseudo-terminal. Returns its input.
     pub fn start_in_terminal(&mut self, arguments: &[&str]) -> ChildStdin {
         let quorate = self.command("up");
         let words = std::iter::once(quorate.get_program()).chain(quorate.get_args());
@@ -133,12 +133,12 @@ impl Host {
         keyboard
     }
 
-    /// Starts three healthy members and waits until each has said so.
+    /// Starts three healthy members, and waits until each has recorded its start.
     pub fn start_three(&mut self) -> Vec<(String, i32)> {
         let (manifest, image) = (self.manifest(3), self.image("healthy"));
         self.start(&["-f", manifest.to_str().unwrap(), "--image", &image]);
         let running = self.wait_running(3);
-        self.wait_for("their first words", Duration::from_secs(20), |host| {
+        self.wait_for("three recorded starts", Duration::from_secs(20), |host| {
             (host.starts().len() >= 3).then_some(())
         });
         running
@@ -184,7 +184,7 @@ impl Host {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// What a command that fails says.
+    /// The standard error of a command that must exit with 1.
     pub fn refused(&self, command: &str, arguments: &[&str]) -> String {
         let output = self.run(command, arguments);
         assert_eq!(output.status.code(), Some(1), "{command} {arguments:?}");
@@ -202,7 +202,7 @@ impl Host {
         list["items"].as_array().cloned().unwrap_or_default()
     }
 
-    /// Names and processes of the running pods, once there are so many.
+    /// Waits for this many running pods, and returns their names and PIDs.
     pub fn wait_running(&self, count: usize) -> Vec<(String, i32)> {
         self.wait_for(
             &format!("{count} running pods"),
@@ -218,7 +218,7 @@ impl Host {
         )
     }
 
-    /// What every process that was ever started wrote down of itself, newest per pod.
+    /// The latest process record of each pod, as name and PID.
     pub fn recorded(&self) -> Vec<(String, i32)> {
         let folders = fs::read_dir(self.state().join("pods/default"))
             .into_iter()
@@ -237,7 +237,7 @@ impl Host {
             .collect()
     }
 
-    /// The notes of the fake members in their volumes.
+    /// The lines that the fake members wrote to their `starts` files.
     pub fn starts(&self) -> Vec<String> {
         let volumes = fs::read_dir(self.state().join("volumes/default"))
             .into_iter()

@@ -1,4 +1,4 @@
-//! State folders that moved, were copied, or lost a file.
+//! Tests of state folders that were moved, copied or damaged.
 
 use std::fs;
 use std::path::Path;
@@ -24,7 +24,7 @@ fn members_of_a_folder_that_moved_are_started_anew_and_write_into_no_other() {
     let (first, second) = (host.state(), host.folder.path().join("second"));
     fs::rename(&first, &second).unwrap();
 
-    // The members still have the old path: nobody else may use it.
+    // The members still use the old path, so no other `up` may.
     let said = host.refused("up", &["-f", manifest.to_str().unwrap(), "--image", &image]);
     let named = before
         .iter()
@@ -56,7 +56,7 @@ fn members_of_a_folder_that_moved_are_started_anew_and_write_into_no_other() {
         assert!(Path::new(folder).starts_with(&second), "{folder}");
     }
 
-    // The old place is free for another, with addresses of its own.
+    // The old path is free for another `up`, which gets its own addresses.
     let mut other = Host::new();
     other.use_state(first.to_str().unwrap());
     other.start_three();
@@ -180,11 +180,11 @@ fn a_folder_of_which_any_file_is_torn_runs_and_says_what_is_lost() {
         torn.push((sort, file));
     }
     fs::write(host.state().join("subnet"), "").unwrap();
-    // An `up` of another file runs; only the resource waits, and its members run on.
+    // An `up` with another manifest runs. Only the damaged resource waits, and its members keep running.
     let other = host.folder.path().join("map.yaml");
     fs::write(&other, "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {a: b}\n---\napiVersion: quorate.dev/v1alpha1\nkind: RaftCluster\nmetadata: {name: other}\nspec: {members: 1}\n").unwrap();
     host.start(&["-f", other.to_str().unwrap(), "--image", &image]);
-    host.wait_for("words of each", Duration::from_secs(10), |host| {
+    host.wait_for("a notice for each truncated file", Duration::from_secs(10), |host| {
         let said = host.said();
         torn.iter()
             .all(|(sort, _)| said.contains(&format!("{sort} default/")))

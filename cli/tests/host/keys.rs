@@ -1,4 +1,4 @@
-//! The keys of the live table, in a terminal.
+//! Tests of the live table's keys, in a pseudo-terminal.
 
 use std::io::Write;
 use std::time::Duration;
@@ -17,7 +17,7 @@ fn a_key_tells_of_the_keys_and_another_ends_up() {
     let said = |words: &'static str| move |host: &Host| host.said().contains(words).then_some(());
     host.wait_for("hint", SOON, said("?: help   q: quit"));
     keyboard.write_all(b"x?").unwrap();
-    host.wait_for("help", SOON, said("stop the members; everything is kept"));
+    host.wait_for("help", SOON, said("stop the members and keep their data"));
     keyboard.write_all(b"q").unwrap();
     assert_eq!(host.wait_up().code(), Some(0), "{}", host.said());
     assert!(members.iter().all(|(_, pid)| !is_alive(*pid)));

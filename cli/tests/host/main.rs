@@ -1,5 +1,5 @@
-//! The embedded host on processes that only pretend to be members: supervision, adoption, addresses, the commands.
-//! What real members do on it is tested in `processes`.
+//! Tests of the embedded host with fake members: supervision, adoption, addresses and the commands.
+//! The `processes` tests use real members.
 #![allow(clippy::unwrap_used)]
 
 mod commands;

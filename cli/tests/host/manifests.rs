@@ -23,7 +23,7 @@ fn resource(kind: &str, metadata: &str, spec: &str) -> String {
     )
 }
 
-/// What each command says when it refuses a file. `up` gets a state folder of its own.
+/// The error of each command that rejects a file. `up` gets its own state folder.
 fn refusals(host: &Host, file: &str) -> [String; 5] {
     [
         Host::new().refused("up", &["-f", file]),
@@ -71,9 +71,9 @@ fn every_command_takes_a_directory_with_a_namespace_a_secret_and_utf_16() {
     let folder = ["-f", file.strip_suffix("/2.yml").unwrap()];
 
     let planned = host.ok("plan", &[folder[0], folder[1], "--whole"]);
-    assert!(planned.contains("Secret s is made"), "{planned}");
+    assert!(planned.contains("Secret s is created"), "{planned}");
     assert!(
-        planned.contains("StatefulSet fake-rcl is made"),
+        planned.contains("StatefulSet fake-rcl is created"),
         "{planned}"
     );
     // The value, in plain text and in base64.
@@ -87,7 +87,7 @@ fn every_command_takes_a_directory_with_a_namespace_a_secret_and_utf_16() {
         format!("secret/s unchanged\n{KIND}/fake unchanged\n")
     );
     for (value, expected) in [
-        ("first", "stay as they are"),
+        ("first", "unchanged"),
         ("second", "Secret s changes\n      data.key changed"),
     ] {
         let file = write(&host, "secret.yaml", SECRET.replace("first", value));

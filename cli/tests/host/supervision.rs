@@ -1,4 +1,4 @@
-//! Processes are kept running, adopted, never doubled, and ended.
+//! Tests of process supervision: members are restarted, adopted, never duplicated, and stopped.
 
 use std::time::Duration;
 
@@ -52,11 +52,11 @@ fn members_outlive_a_killed_up_and_the_next_one_adopts_them() {
     let image = host.image("healthy");
     host.start(&["--image", &image]);
     assert_eq!(host.wait_running(3), before);
-    // Adopted members are looked after as those that were born here.
+    // Adopted members are supervised like newly started ones.
     let (victim, old) = before[1].clone();
     signal(old, Signal::KILL);
     host.wait_for("another process", Duration::from_secs(5), |host| {
-        // It has a process before that process has said that it started.
+        // The pod has a PID before the process has recorded its start.
         let new = host
             .pods()
             .iter()
@@ -87,7 +87,7 @@ fn an_up_killed_at_any_moment_of_its_start_leaves_no_double() {
     }
     host.start(&["-f", manifest.to_str().unwrap(), "--image", &image]);
     let running = host.wait_running(3);
-    // A process is seen from its first moment on, and writes itself down a moment later.
+    // A process is visible at once, and writes its record slightly later.
     host.wait_for("the record of each", LONG_ENOUGH, |host| {
         let mut recorded = host.recorded();
         recorded.sort();
@@ -166,7 +166,7 @@ fn who_ends_at_its_start_is_tried_again_ever_more_seldom() {
     assert!(words.ends_with("told to crash\n"), "{words}");
     assert!(host.ok("get", &["pods"]).contains("CrashLoopBackOff"));
     assert!(host.ok("logs", &["fake-rcl-0"]).contains("told to crash"));
-    // Half a second of rest, then one, then two.
+    // The backoff is 0.5 s, then 1 s, then 2 s.
     let restarts = container["restartCount"].as_i64().unwrap();
     let rest = format!("next try in {} ms", 500 << (restarts - 1));
     assert!(

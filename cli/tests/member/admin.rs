@@ -1,4 +1,4 @@
-//! What the admin listener refuses, and what it says then.
+//! Tests of the admin listener's error responses.
 
 use serde_json::json;
 

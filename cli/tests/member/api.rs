@@ -1,4 +1,4 @@
-//! The client API on a group of one, row by row of the table.
+//! Tests of the client API on a single-member group.
 
 use std::time::{Duration, Instant};
 
@@ -289,7 +289,7 @@ async fn more_than_may_wait_is_told_when_to_come_back() {
     let head = "PUT /kv/slow HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\ncontent-length: 2\r\n\r\n";
     let begun = Instant::now();
     let (mut slow, busy) = loop {
-        // A request whose body is still on its way takes the only place, if it comes before the next one.
+        // A request with an unfinished body takes the only slot, if it arrives before the next request.
         let mut slow = TcpStream::connect(member.at(7070)).await.unwrap();
         slow.write_all(head.as_bytes()).await.unwrap();
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -320,7 +320,7 @@ async fn whoever_sends_too_much_still_gets_the_answer() {
     let member = &cluster.members[0];
     let length = 4 << 20;
     let told = format!("content-length: {length}");
-    // Without a length the limit is met on the way.
+    // Without a content length, the limit is hit while reading.
     for (framing, size) in [
         (told.as_str(), String::new()),
         ("transfer-encoding: chunked", format!("{length:x}\r\n")),
@@ -330,7 +330,7 @@ async fn whoever_sends_too_much_still_gets_the_answer() {
             "PUT /kv/a HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n{framing}\r\n\r\n{size}"
         );
         stream.write_all(head.as_bytes()).await.unwrap();
-        // All of it is sent before a byte of the answer is read, as many clients do.
+        // Send the whole body before reading the response, as many clients do.
         stream.write_all(&vec![b'x'; length]).await.unwrap();
         if !size.is_empty() {
             stream.write_all(b"\r\n0\r\n\r\n").await.unwrap();

@@ -1,4 +1,4 @@
-//! Who may call a member, over all of its listeners that change something.
+//! Tests of the Host and Origin checks on the client and admin listeners.
 
 use crate::client::send;
 use crate::cluster::Cluster;

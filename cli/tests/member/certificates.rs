@@ -1,4 +1,4 @@
-//! A member with certificates.
+//! Tests of members with TLS.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ fn authority() -> Authority {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-/// A folder with a certificate for `host`.
+/// Writes a certificate for `host`, its key and the trusted CAs to a folder.
 fn issue(dir: &Path, host: &str, issuer: &Authority, trusted: &[&Authority]) {
     std::fs::create_dir_all(dir).unwrap();
     let key = KeyPair::generate().unwrap();
@@ -47,7 +47,7 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
     for (name, host, issuer, trusted) in [
         ("member", "m-0.peers.test", &ours, &[&ours][..]),
         ("operator", "operator.test", &ours, &[&ours]),
-        // A wrong certificate: it trusts the member, the member does not trust it.
+        // A client that trusts the member, but whose certificate the member does not trust.
         ("stranger", "stranger.test", &other, &[&ours, &other]),
     ] {
         issue(&root.join(name), host, issuer, trusted);
@@ -81,9 +81,9 @@ async fn clients_get_tls_and_the_admin_listener_demands_a_certificate() {
     };
     assert!(
         bootstrap(&stranger).await.is_err(),
-        "a certificate of another authority opens nothing"
+        "a certificate from another CA must be rejected"
     );
-    // The log says what to do.
+    // The log names the fix.
     member
         .says(&["must show a certificate of the authority"])
         .await;
@@ -152,7 +152,7 @@ async fn members_with_certificates_form_a_group_and_take_new_ones_without_restar
     }
     issue(&root.join("client"), "client.test", &new, &[&new]);
     let client = Arc::new(Tls::load(root.join("client")).unwrap());
-    // A write by way of the second member, which only trusts the new authority: both have read the new files.
+    // The client trusts only the new CA, so a write through each member shows that both reloaded their files.
     for (at, member) in cluster.members.iter().enumerate() {
         let begun = Instant::now();
         loop {

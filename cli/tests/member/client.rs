@@ -14,10 +14,10 @@ use quorate_node::tls::Tls;
 use quorate_wire::Problem;
 use tokio::net::TcpStream;
 
-/// Longer than any answer takes.
+/// Longer than any response takes.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Answer {
     pub status: StatusCode,
@@ -38,7 +38,7 @@ impl Answer {
             .unwrap_or_else(|_| panic!("no revision: {self:?}"))
     }
 
-    /// The end of the problem's type.
+    /// The problem type without its base URL.
     pub fn problem(&self) -> String {
         assert_eq!(
             self.header("content-type"),
@@ -78,7 +78,7 @@ pub async fn send(
     send_over(to, None, method, path, headers, body).await
 }
 
-/// As [`send`], over TLS to a server of this name when certificates are given.
+/// Like [`send`], but over TLS with this server name if certificates are given.
 pub async fn send_over(
     to: SocketAddr,
     tls: Option<(&Arc<Tls>, &str)>,

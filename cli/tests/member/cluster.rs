@@ -1,4 +1,4 @@
-//! Members as processes: each with a loopback address of its own, their names in a hosts file.
+//! Test fixture: member processes, each with its own loopback address and a name in a hosts file.
 
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,12 +14,12 @@ use tempfile::TempDir;
 
 use crate::client::{Answer, send};
 
-/// The deadline against hangs; what is tested takes a fraction of it.
+/// Guards against hangs. The tested operations take a fraction of it.
 pub const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Members that know each other's names.
+/// Members that can resolve each other's names.
 pub struct Cluster {
-    // Before the folder: a member that goes down with a failed test still shows its log.
+    // Dropped before the folder, so that a failed test can still print the members' logs.
     pub members: Vec<Member>,
     pub root: TempDir,
     network: [u8; 2],
@@ -35,7 +35,7 @@ pub struct Member {
     child: Option<Child>,
 }
 
-/// A network of 127/8 that no other test has.
+/// A subnet of 127/8 that no other test uses.
 fn network() -> [u8; 2] {
     static NEXT: AtomicU8 = AtomicU8::new(1);
     [
@@ -67,7 +67,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts members and waits until they can be asked.
+    /// Starts members, and waits until they serve their status.
     pub async fn start(count: u8, flags: &[&str]) -> Self {
         let mut cluster = Self::prepare(count, flags);
         for member in &mut cluster.members {
@@ -140,7 +140,7 @@ impl Cluster {
         self.root.path().join("hosts")
     }
 
-    /// Makes a group of the first member.
+    /// Bootstraps the group on the first member.
     pub async fn bootstrap(&self) {
         let first = &self.members[0];
         let incarnation = first.status().await.unwrap().incarnation;
@@ -182,7 +182,7 @@ impl Cluster {
         .await;
     }
 
-    /// Asks the leader for a change until it is taken: elections and unfinished changes pass.
+    /// Retries a membership change on the leader, through elections and pending changes.
     pub async fn change<T: Serialize>(
         &self,
         path: &str,
@@ -201,7 +201,7 @@ impl Cluster {
         }
     }
 
-    /// The member that leads.
+    /// Waits for a leader.
     pub async fn leader(&self) -> &Member {
         let begun = Instant::now();
         loop {
@@ -210,12 +210,12 @@ impl Cluster {
                     return member;
                 }
             }
-            assert!(begun.elapsed() < DEADLINE, "nobody leads");
+            assert!(begun.elapsed() < DEADLINE, "no leader was elected");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
-    /// Where [`Cluster::leader`] is in `members`.
+    /// The index of [`Cluster::leader`] in `members`.
     pub async fn leader_at(&self) -> usize {
         let leader = self.leader().await.name.clone();
         self.members
@@ -234,7 +234,7 @@ impl Member {
         self.spawn(binary());
     }
 
-    /// Starts it with so many open files at most, and at first with half of them.
+    /// Starts with a hard limit of `limit` open files, and a soft limit of half that.
     pub fn start_with_few_descriptors(&mut self, limit: u32) {
         let mut shell = Command::new("/bin/sh");
         let set = format!(
@@ -245,7 +245,7 @@ impl Member {
         self.spawn(shell);
     }
 
-    /// Starts it with files of at most a MiB: there is no room for its log.
+    /// Starts with a file size limit of 1 MiB, which is too small for its log.
     pub fn start_with_small_files(&mut self) {
         let mut shell = Command::new("/bin/sh");
         shell.env_clear().args([
@@ -269,19 +269,19 @@ impl Member {
         kill_process(Pid::from_child(self.child.as_ref().unwrap()), signal).unwrap();
     }
 
-    /// Sends a signal and waits for the end.
+    /// Sends a signal, and waits for the process to exit.
     pub async fn stop(&mut self, signal: Signal) -> ExitStatus {
         self.signal(signal);
         self.end().await
     }
 
-    /// Waits for the end.
+    /// Waits for the process to exit.
     pub async fn end(&mut self) -> ExitStatus {
         let mut child = self.child.take().unwrap();
         let ended = tokio::task::spawn_blocking(move || child.wait().unwrap());
         tokio::time::timeout(DEADLINE, ended)
             .await
-            .expect("it does not end")
+            .expect("the member did not exit")
             .unwrap()
     }
 
@@ -289,7 +289,7 @@ impl Member {
         SocketAddr::new(self.address, port)
     }
 
-    /// A request of a client; the member must answer.
+    /// Sends a client request, and panics without a response.
     pub async fn client(
         &self,
         method: &str,
@@ -323,7 +323,7 @@ impl Member {
         serde_json::from_slice(&self.health("/status").await?.body).ok()
     }
 
-    /// Waits until its status is as wanted.
+    /// Waits until its status satisfies `wanted`.
     pub async fn until(&self, what: &str, wanted: impl Fn(&MemberStatus) -> bool) -> MemberStatus {
         let begun = Instant::now();
         let mut latest = None;
@@ -334,10 +334,10 @@ impl Member {
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        panic!("{}: not in time: {what}; status {latest:#?}", self.name);
+        panic!("{}: timed out waiting until {what}; status {latest:#?}", self.name);
     }
 
-    /// Waits until its log holds all these words.
+    /// Waits until its log contains all of these texts.
     pub async fn says(&self, words: &[&str]) {
         let begun = Instant::now();
         loop {
@@ -345,7 +345,7 @@ impl Member {
             if words.iter().all(|words| log.contains(words)) {
                 return;
             }
-            assert!(begun.elapsed() < DEADLINE, "not told: {words:?}");
+            assert!(begun.elapsed() < DEADLINE, "not logged: {words:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Disks that are damaged, full or failing, peers of another cluster.
+//! Tests of damaged, full and failing disks, and of peers from another cluster.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ async fn until_damaged(member: &Member) -> MemberStatus {
     member.until("it is damaged", is_damaged).await
 }
 
-/// Stops it when its state is durable in tables, and answers where these are.
+/// Flushes the state to SST files, stops the member, and returns those files.
 async fn stop_with_tables(member: &mut Member) -> Vec<PathBuf> {
     let snapshot = member
         .admin("/admin/snapshot", &serde_json::json!({}))
@@ -92,7 +92,7 @@ async fn a_damaged_log_is_said_and_not_served() {
     assert_eq!(answer.status, 200, "{answer:?}");
     let says = |state| move |status: &MemberStatus| status.state == state;
     member
-        .until("it makes way", says(MemberState::Removed))
+        .until("it is quarantined", says(MemberState::Removed))
         .await;
     member.stop(Signal::KILL).await;
     member.start();
@@ -148,7 +148,7 @@ async fn a_damaged_block_is_said_as_soon_as_it_is_read() {
     let member = &mut cluster.members[0];
     let keys: Vec<String> = (0..32).map(|n| format!("/kv/{n}")).collect();
     for key in &keys {
-        // Nothing that compresses: each value has blocks of its own.
+        // Incompressible, so that each value has its own blocks.
         let digits: String = std::iter::repeat_with(fastrand::alphanumeric)
             .take(20_000)
             .collect();
@@ -173,7 +173,7 @@ async fn a_damaged_block_is_said_as_soon_as_it_is_read() {
         let status = member.client("GET", key, &[], "").await.status;
         unread += usize::from(status == 500);
     }
-    assert_eq!(unread, 1, "only the first that met it");
+    assert_eq!(unread, 1, "only the first read of the block returns 500");
     let status = until_damaged(member).await;
     assert!(!status.ready && status.reason.unwrap().contains("damaged"));
 }
@@ -248,7 +248,7 @@ async fn a_log_that_cannot_be_written_ends_the_process() {
     let mut cluster = Cluster::group(1, &["--max-value-bytes=8388608"]).await;
     let member = &mut cluster.members[0];
     std::fs::remove_dir_all(member.dir.join("log")).unwrap();
-    // A segment has 64 MiB; the next one cannot be made.
+    // A segment holds 64 MiB, and the next one cannot be created.
     let value = "v".repeat(8 << 20);
     let mut answers = vec![];
     for _ in 0..10 {
@@ -260,7 +260,7 @@ async fn a_log_that_cannot_be_written_ends_the_process() {
     }
     assert!(
         matches!(answers.last(), Some(0 | 504)),
-        "cut off, or not known: {answers:?}"
+        "expected a closed connection or 504: {answers:?}"
     );
     let ended = member.end().await;
     let told = member.logged();
@@ -303,7 +303,7 @@ async fn a_full_disk_refuses_writes_and_serves_reads() {
             && !refused.header("retry-after").is_empty(),
         "{refused:?}"
     );
-    // Clients know nothing of the hosts file: the leader is named by its address.
+    // Clients cannot use the hosts file, so the leader is given by IP address.
     assert_eq!(
         refused.json()["leader"],
         format!("http://{}", member.at(7070))

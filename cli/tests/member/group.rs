@@ -1,4 +1,4 @@
-//! Three members.
+//! Tests of a three-member group: forwarding, failover, snapshots, tracing and membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -44,7 +44,7 @@ async fn any_member_serves_any_request() {
     let leader = cluster.leader().await;
     let metrics = leader.health("/metrics").await.unwrap();
     let text = metrics.told().1;
-    // What the leader of a group that was written to has measured: none of these is nothing.
+    // After the writes, each of these metrics must be positive on the leader.
     for name in [
         "quorate_http_requests_total{listener=\"client\",method=\"PUT\",route=\"/kv/{*key}\",status=\"2xx\"}",
         "quorate_http_request_seconds_count{listener=\"client\",method=\"PUT\",route=\"/kv/{*key}\"}",
@@ -131,7 +131,7 @@ async fn the_group_outlives_its_leader() {
         .members
         .iter()
         .any(|member| member.logged().contains("stopped"));
-    assert!(handed_over, "SIGTERM ends in order");
+    assert!(handed_over, "SIGTERM shuts down gracefully");
 }
 
 #[tokio::test]
@@ -161,7 +161,7 @@ async fn without_a_quorum_nothing_is_promised() {
         "{written:?}"
     );
     assert_eq!(left.client("GET", "/kv/a", &[], "").await.status, 503);
-    // Nobody confirms anything any more: the bound grows with the time.
+    // No leader confirms the state any more, so the staleness bound grows.
     let since = killed.elapsed().as_millis() as u64;
     let older = age().await;
     assert!(older >= since, "{older} ms after {since} ms");
@@ -174,8 +174,8 @@ async fn without_a_quorum_nothing_is_promised() {
         "alive all the same"
     );
 
-    // A new process has asked nobody anything yet: there is no bound. (One that ends in order has its state on disk;
-    // a killed one would not know yet which of its log is committed.)
+    // A restarted process has not contacted a leader yet, so it reports no bound. SIGTERM leaves its state on disk. After a
+    // kill it would not know how much of its log is committed.
     cluster.members[0].stop(Signal::TERM).await;
     cluster.members[0].start();
     let left = &cluster.members[0];
@@ -193,12 +193,12 @@ async fn without_a_quorum_nothing_is_promised() {
         assert_eq!(
             now.told(),
             (200, "v"),
-            "503 means not applied, later neither"
+            "a write that got 503 must never be applied"
         );
     }
 }
 
-/// Writes keys of its own, one after the other, until told to stop; what each was answered.
+/// Writes distinct keys until stopped, and returns the status of each write.
 async fn write_until(stop: Arc<AtomicBool>, to: SocketAddr, name: String) -> Vec<(String, u16)> {
     let mut answers = Vec::new();
     for number in 0.. {
@@ -206,7 +206,7 @@ async fn write_until(stop: Arc<AtomicBool>, to: SocketAddr, name: String) -> Vec
             break;
         }
         let key = format!("{name}-{number}");
-        // 0, cut off, says no more than 504.
+        // 0 is a closed connection: the outcome is unknown, as with 504.
         let answered = send(to, "PUT", &format!("/kv/{key}"), &[], "v")
             .await
             .map_or(0, |answer| answer.status.as_u16());
@@ -328,7 +328,7 @@ async fn one_trace_leads_from_the_client_to_the_commit() {
         .client("PUT", "/kv/a", &[("traceparent", &parent)], "v")
         .await;
     assert_eq!(written.status, 201, "{written:?}");
-    // The span of the request where the client asked, and that of the commit where the leader is.
+    // The follower logs the request span, and the leader logs the commit span.
     for (member, span) in [(follower, "request"), (leader, "commit")] {
         let begun = Instant::now();
         let found = loop {
@@ -397,7 +397,7 @@ async fn the_leader_refuses_what_would_harm_the_group() {
     let again = leader.admin("/admin/members", &again).await;
     assert_eq!(again.problem(), "already-member");
 
-    // With one voter away, one more may not go.
+    // With one voter down, removing another would lose the quorum.
     let at = cluster.leader_at().await;
     let (away, other) = ((at + 1) % 3, (at + 2) % 3);
     cluster.members[away].stop(Signal::KILL).await;
@@ -422,7 +422,7 @@ async fn the_leader_refuses_what_would_harm_the_group() {
             .await;
         match removed.problem().as_str() {
             "would-lose-quorum" => break,
-            // It has just taken over and knows nothing of the others yet.
+            // A new leader does not know the followers' progress yet.
             "no-leader" => {}
             other => panic!("{other}: {removed:?}"),
         }

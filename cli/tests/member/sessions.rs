@@ -1,4 +1,4 @@
-//! Retries that are applied once.
+//! Tests of client sessions, which deduplicate retries.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ async fn a_retry_gets_the_first_answer() {
             .await
             .status,
         412,
-        "numbers may leap"
+        "sequence numbers may skip"
     );
     member.client("DELETE", "/kv/a", &[], "").await;
     member.client("PUT", "/kv/a", &[], "again").await;
@@ -87,7 +87,7 @@ async fn a_retry_gets_the_first_answer() {
                 .as_u16()
         ),
         (400, 200),
-        "a 400 uses no number up"
+        "a 400 does not consume a sequence number"
     );
 }
 
@@ -110,7 +110,7 @@ async fn a_session_ends() {
         410
     );
 
-    // Long enough for two more requests on a machine that does other things.
+    // Long enough for two more requests on a busy machine.
     let short = open(member, r#"{"lifetimeMs": 4000}"#).await;
     open(member, "").await;
     let full = member.client("POST", "/sessions", &[], "").await;

@@ -1,4 +1,4 @@
-//! What one client can take of the limits that all share.
+//! Tests that one client cannot exhaust the limits that all clients share.
 
 use bytes::Bytes;
 use http::Request;

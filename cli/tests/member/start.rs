@@ -1,10 +1,10 @@
-//! What keeps a member from starting, and what it says then.
+//! Tests of startup errors and their messages.
 
 use std::net::TcpListener;
 
 use crate::cluster::{Cluster, Member, binary};
 
-/// Runs a member that must not start; its exit code and what it says.
+/// Runs a member that must fail to start, and returns its exit code and log.
 async fn refused(member: &mut Member) -> (Option<i32>, String) {
     std::fs::remove_file(&member.log).ok();
     member.start();

@@ -1,4 +1,4 @@
-//! How a member ends.
+//! Tests of a member's shutdown.
 
 use rustix::process::Signal;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,7 +14,7 @@ async fn a_second_signal_ends_the_process_at_once() {
     )
     .await;
     let member = &mut cluster.members[0];
-    // A request whose body is still on its way would be waited for.
+    // A graceful shutdown would wait for this unfinished request.
     let mut slow = TcpStream::connect(member.at(7070)).await.unwrap();
     let head = "PUT /kv/slow HTTP/1.1\r\nhost: localhost\r\nexpect: 100-continue\r\ncontent-length: 2\r\n\r\n";
     slow.write_all(head.as_bytes()).await.unwrap();

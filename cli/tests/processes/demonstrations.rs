@@ -1,4 +1,4 @@
-//! What `quorate demo` shows holds.
+//! Tests that every `quorate demo` passes.
 
 use std::process::{Command, Stdio};
 
@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 
 use crate::turn::{quorate, turn};
 
-/// Runs it; its narration is this test's output.
+/// Runs a demo. Its narration becomes the test's output.
 fn hold(arguments: &[&str]) -> Result<()> {
     println!("quorate demo {}", arguments.join(" "));
     let ended = Command::new(quorate())

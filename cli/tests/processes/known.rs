@@ -1,27 +1,26 @@
-//! What came of the tests of others, held against a list of what is known to fail: a name a line, below a line with the reason.
+//! Compares the results of a third-party test suite with a list of known failures: one name per line, under a `# reason` line.
 //!
-//! Where tests are also run on the server that they were written for, the reason begins with whose fault it is: `NAME too: ` if
-//! they fail there as well, and so tell nothing of ours, `NAME alone: ` if they fail there and pass here, and `NAME sometimes: `
-//! if they pass here, and there only with luck.
+//! For suites that also run on the reference server, a reason may start with a marker. `NAME too: ` means that the tests fail
+//! there as well, `NAME alone: ` that they fail only there, and `NAME sometimes: ` that they pass here and are flaky there.
 
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, ensure};
 
-/// Below it a list may have what passes, so that nothing is left out unseen.
+/// The reason under which a list names passing tests, so that none is skipped unnoticed.
 pub const PASS: &str = "They pass.";
 
-/// Names below one reason.
+/// A reason and its test names.
 pub type Reason<'a> = (&'a str, BTreeSet<&'a str>);
 
-/// What came of a suite.
+/// The result of a suite.
 pub struct Told {
     pub passed: usize,
     pub failed: BTreeSet<String>,
 }
 
 impl Told {
-    /// Of what was said: names, each behind one of these marks.
+    /// Parses a suite's output, in which each test name follows one of these prefixes.
     pub fn read(said: &str, passed: &str, failed: &str) -> Self {
         let named = |mark| said.lines().filter_map(move |line| line.strip_prefix(mark));
         Self {
@@ -31,7 +30,7 @@ impl Told {
     }
 }
 
-/// Whose server a suite was run on.
+/// The server that a suite ran on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum On {
     Ours,
@@ -39,7 +38,7 @@ pub enum On {
 }
 
 impl On {
-    /// Whether what has this reason fails there.
+    /// Whether tests with this reason are expected to fail on this server.
     fn is_meant(self, reason: &str) -> bool {
         let whose = whose(reason);
         match self {
@@ -49,7 +48,7 @@ impl On {
     }
 }
 
-/// A list's reasons, with what stands below each.
+/// Parses a list into its reasons and their test names.
 pub fn reasons(list: &str) -> Result<Vec<Reason<'_>>> {
     let mut reasons: Vec<Reason<'_>> = Vec::new();
     for line in list.lines().filter(|line| !line.is_empty()) {
@@ -57,21 +56,21 @@ pub fn reasons(list: &str) -> Result<Vec<Reason<'_>>> {
             Some(reason) => reasons.push((reason, BTreeSet::new())),
             None => {
                 let (_, names) = reasons.last_mut().context("a name without a reason")?;
-                ensure!(names.insert(line), "{line} stands there twice");
+                ensure!(names.insert(line), "{line} is listed twice");
             }
         }
     }
     Ok(reasons)
 }
 
-/// What is known to fail on a server.
+/// The known failures on a server.
 pub fn known(list: &str, on: On) -> Result<BTreeSet<&str>> {
     let reasons = reasons(list)?.into_iter();
     let meant = reasons.filter(|(reason, _)| on.is_meant(reason));
     Ok(meant.flat_map(|(_, names)| names).collect())
 }
 
-/// The same of a suite that was run on ours, and on the server of this name.
+/// [`check_failures`] for a suite that ran on our server and on the named reference server.
 pub fn judge_both(suite: &str, list: &str, ours: &Told, original: (&str, &Told)) -> Result<()> {
     let on_ours = judge(suite, ours, &known(list, On::Ours)?);
     let suite = format!("{suite}, on {}", original.0);
@@ -91,11 +90,11 @@ pub fn judge_both(suite: &str, list: &str, ours: &Told, original: (&str, &Told))
     Ok(())
 }
 
-/// What fails is what is known to, neither more nor less.
+/// Checks that exactly the known failures failed.
 pub fn judge(suite: &str, told: &Told, known: &BTreeSet<&str>) -> Result<()> {
     let failed: BTreeSet<&str> = told.failed.iter().map(String::as_str).collect();
     let (passed, count) = (told.passed, known.len());
-    println!("{suite}: {passed} pass, {count} fail as is known");
+    println!("{suite}: {passed} pass, {count} known failures");
     let unknown: Vec<_> = failed.difference(known).collect();
     let mended: Vec<_> = known.difference(&failed).collect();
     ensure!(
@@ -105,7 +104,7 @@ pub fn judge(suite: &str, told: &Told, known: &BTreeSet<&str>) -> Result<()> {
     Ok(())
 }
 
-/// The second word of a reason: see the module.
+/// The marker of a reason: its second word, such as `too:`.
 fn whose(reason: &str) -> Option<&str> {
     reason.split(' ').nth(1)
 }

@@ -1,6 +1,6 @@
-//! Resources on the embedded host, in real processes, under faults: a folder for each kind.
+//! Fault tests of real member processes on the embedded host, with one folder per kind.
 //!
-//! They run one after the other (two cores), need root for iptables and FUSE, and print what they measured.
+//! They run serially, need root for iptables and FUSE, and print their measurements.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod adoption;

@@ -1,5 +1,5 @@
-//! `up --observe`: no plot is empty. And beside it a Prometheus in haste: whoever is to be woken is told of each real fault, and
-//! that it is over.
+//! Tests `up --observe`: no panel is empty. A second, accelerated Prometheus checks that each paging alert fires on a real
+//! fault and resolves afterwards.
 
 use std::cell::RefCell;
 use std::net::TcpStream;
@@ -16,21 +16,21 @@ use serde_json::{Value, json};
 
 use crate::turn::{quorate, turn};
 
-/// Of the Prometheus that `up` starts.
+/// The address of the Prometheus that `up` starts.
 const OBSERVER: &str = "127.0.0.1:19095";
-/// Of the one in haste, where a minute takes a second.
+/// The address of the accelerated Prometheus, where a minute takes a second.
 const HASTY: &str = "127.0.0.1:19096";
 const DEADLINE: Duration = Duration::from_secs(120);
 const CAPACITY_BYTES: u64 = 16 << 30;
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
-/// Of the Cache.
+/// The Cache's connection limit.
 const MAX_CLIENTS: usize = 50;
-/// Slower than the objective wants it, and fast enough for a leader to stay.
+/// Slow enough to violate the latency SLO, and fast enough for the leader to stay.
 const SLOW: Fault = Fault::Slow(Duration::from_millis(70));
-/// Below the reserve of free space.
+/// Below the free space reserve.
 const LITTLE_ROOM: Fault = Fault::FreeSpace(48 << 20);
 
-/// What `up` told people to try, tried again and again, by so many at a time.
+/// Clients that repeat the commands that `up` suggested.
 struct Clients(Vec<Child>);
 
 impl Clients {
@@ -64,14 +64,14 @@ impl Drop for Clients {
     }
 }
 
-/// What is watched.
+/// An `up` and the accelerated Prometheus that monitors it.
 struct Watched {
     up: Up,
     prometheus: Prometheus,
 }
 
 impl Watched {
-    /// People are told of a fault by these pages, and no longer when it is healed.
+    /// Checks that these alerts fire during the fault, and resolve after it is healed.
     fn wakes(
         &self,
         pages: &[&str],
@@ -81,7 +81,7 @@ impl Watched {
         let begun = Instant::now();
         let told = fault().and_then(|()| {
             pages.iter().try_for_each(|page| {
-                self.up.wait(&format!("{page} is told"), DEADLINE, || {
+                self.up.wait(&format!("{page} fires"), DEADLINE, || {
                     let told = self.prometheus.pages()?;
                     ensure!(told.iter().any(|name| name == page), "{told:?}");
                     let seconds = begun.elapsed().as_secs_f64();
@@ -96,14 +96,14 @@ impl Watched {
     }
 
     fn wait_quiet(&self) -> Result<()> {
-        self.up.wait("nobody is woken", DEADLINE, || {
+        self.up.wait("no paging alert fires", DEADLINE, || {
             let told = self.prometheus.pages()?;
             ensure!(told.is_empty(), "{told:?}");
             Ok(true)
         })
     }
 
-    /// The processes of these pods get a signal.
+    /// Signals the processes of these pods.
     fn signal(&self, pods: &[&str], what: Signal) -> Result<()> {
         let members = self.up.members()?.into_iter();
         let mut members = members.filter(|member| pods.contains(&member.name.as_str()));
@@ -133,7 +133,7 @@ fn no_plot_is_empty_and_every_page_is_told_and_ends() -> Result<()> {
         Ok(true)
     })?;
 
-    up.wait("people see what is left of the budgets", DEADLINE, || {
+    up.wait("the status shows the remaining error budget", DEADLINE, || {
         let resource = up.get("raftclusters", "demo")?;
         Ok(resource["status"]["errorBudgetRemaining"].is_string())
     })?;
@@ -168,7 +168,7 @@ fn every_page(watched: &Watched, disk: &CrashFs) -> Result<()> {
         Ok(())
     };
     let members = ["demo-rcl-0", "demo-rcl-1", "demo-rcl-2"];
-    // The first is the one that clients ask.
+    // Clients connect to the first member.
     watched.wakes(
         &["QuorateNoLeader", "QuorateRequestsFail"],
         || watched.signal(&members[1..], Signal::STOP),
@@ -189,7 +189,7 @@ fn every_page(watched: &Watched, disk: &CrashFs) -> Result<()> {
         || ail("demo-rcl-0", LITTLE_ROOM),
         mend,
     )?;
-    // Those who come while these stay are refused.
+    // New clients are refused while these connections are open.
     let crowd = RefCell::new(Vec::new());
     watched.wakes(
         &["QuorateClientsRefused"],
@@ -217,7 +217,7 @@ fn every_page(watched: &Watched, disk: &CrashFs) -> Result<()> {
     )
 }
 
-/// One of each kind; the Cache takes few clients.
+/// One resource of each kind. The Cache has a low connection limit.
 fn resources() -> Result<String> {
     let examples = kinds().iter().map(|kind| kind.marks().app);
     let texts = examples.map(|app| std::fs::read_to_string(format!("{EXAMPLES}/{app}.yaml")));
@@ -234,7 +234,7 @@ fn resources() -> Result<String> {
     ))
 }
 
-/// The queries of plots that show nothing.
+/// The panel queries that return no data.
 fn empty(observed: &Path) -> Result<Vec<String>> {
     let plots: Value = serde_json::from_slice(&std::fs::read(observed.join("page/plots.json"))?)?;
     let mut plots = plots.as_array().context("resources")?.clone();

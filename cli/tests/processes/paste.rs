@@ -1,4 +1,4 @@
-//! What people are told to try, run as they would paste it.
+//! Runs shell commands as a user would paste them.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::turn::quorate;
 
-/// Runs these lines beside the state folder `state` of an `up`; answers what they said.
+/// Runs these lines in `folder`, whose `state` subfolder belongs to an `up`. Returns their standard output.
 pub fn paste(folder: &Path, lines: &[&str]) -> Result<String> {
     let program = quorate();
     let beside = program.parent().context("a folder")?.display();

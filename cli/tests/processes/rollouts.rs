@@ -1,4 +1,4 @@
-//! Upgrades by steps: bad builds are taken back while nobody watches, and a good one is really used before it goes on.
+//! Tests canary rollouts: bad builds are rolled back automatically, and a good one serves real traffic before it is promoted.
 
 use std::sync::MutexGuard;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::turn::{quorate, turn};
 
 const NAME: &str = "demo";
 const DEADLINE: Duration = Duration::from_secs(180);
-/// Of clients, between their operations: these tests take minutes.
+/// The clients' pause between operations: these tests take minutes.
 const REST: Duration = Duration::from_millis(10);
 
 #[test]
@@ -49,7 +49,7 @@ fn builds_are_tried(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
                 kill_at: kills,
             }
             .expect_rollback(*bad)?;
-            ensure!(!site.was_raised()?, "{bad:?} has left no way back");
+            ensure!(!site.was_raised()?, "{bad:?} raised the feature level, which prevents a rollback");
         }
         Canary {
             host: site,
@@ -63,7 +63,7 @@ fn builds_are_tried(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
     rolled.judge(load)
 }
 
-/// The first member to get a revision has no vote here, and comes back as a replica, whom nobody asks.
+/// The first upgraded member is a non-voter here, and returns as a replica, which receives no requests.
 #[test]
 #[ignore = "make soak PART=rollouts"]
 fn a_canary_has_its_share_of_a_cache() -> Result<()> {
@@ -77,12 +77,12 @@ fn a_canary_has_its_share_of_a_cache() -> Result<()> {
     is_used_and_taken_back(Rolled::start("Cache", &spec, ["broken"])?, clients)
 }
 
-/// It comes back as the leader of nothing.
+/// The canary restarts without leading any partition.
 #[test]
 #[ignore = "make soak PART=rollouts"]
 fn a_canary_has_its_share_of_a_commit_log() -> Result<()> {
     let rolled = Rolled::start("CommitLog", &json!({ "brokers": 3 }), ["broken"])?;
-    // After their eight partitions it is the last broker's turn to lead the one that the client writes to.
+    // After these eight partitions, the last broker is next in turn to lead the load's partition.
     let broker = rolled.up.members()?.first().context("a broker")?.address;
     let others = format!("for topic in a b; do echo x | kcat -b {broker} -P -t $topic; done");
     paste(rolled.folder.path(), &[&others])?;
@@ -108,7 +108,7 @@ fn a_canary_has_its_share_of_a_rate_limiter() -> Result<()> {
     )
 }
 
-/// A revision answers enough to be found good, and is promoted; one that does not start goes back by itself.
+/// A good revision serves enough requests to pass analysis and is promoted. One that does not start is rolled back.
 fn is_used_and_taken_back(mut rolled: Rolled, clients: impl Workload) -> Result<()> {
     let load = rolled.load(clients)?;
     let rollout = json!({ "steps": [{ "members": 1, "analyseSeconds": 15, "pause": true }] });
@@ -133,10 +133,10 @@ fn is_used_and_taken_back(mut rolled: Rolled, clients: impl Workload) -> Result<
     rolled.judge(load)
 }
 
-/// A resource, and the file that asks for it.
+/// A running resource and its manifest.
 struct Rolled {
     up: Up,
-    /// As commands call it.
+    /// The kind's name on the command line.
     kind: String,
     asked: Value,
     file: String,
@@ -145,7 +145,7 @@ struct Rolled {
 }
 
 impl Rolled {
-    /// With the images of these builds; any other is the build that ships.
+    /// Starts with an image for each of these builds. Any other image is the shipped build.
     fn start<'b>(
         kind: &str,
         spec: &Value,
@@ -181,10 +181,10 @@ impl Rolled {
         load.finish(&self.up.endpoints(&self.kind, NAME)?)
     }
 
-    /// Waits until the upgrade goes no further by itself; answers why.
+    /// Waits until the rollout is paused or rolled back, and returns its message.
     fn wait_asks(&self) -> Result<String> {
         let mut told = None;
-        self.up.wait("it is paused, or taken back", DEADLINE, || {
+        self.up.wait("it is paused or rolled back", DEADLINE, || {
             let status = &self.resource()?["status"];
             let words = status["rollout"]["progress"]["message"].as_str();
             told = Some(words.with_context(|| status.to_string())?.to_owned());
@@ -193,7 +193,7 @@ impl Rolled {
         told.context("why")
     }
 
-    /// Whether the group uses more than the build knows that ships, as a member says.
+    /// Whether a member reports a feature level above that of the shipped build.
     fn was_raised(&self) -> Result<bool> {
         let address = self.up.members()?.first().context("a member")?.address;
         let ask = format!("curl -fsS http://{address}:7073/status");

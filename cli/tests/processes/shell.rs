@@ -1,11 +1,11 @@
-//! Commands of others, which tests run.
+//! Helpers that fetch and run third-party tools.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// What a command prints.
+/// Runs a bash command, and returns its standard output.
 pub fn run(folder: &Path, command: &str, environment: &[(&str, &str)]) -> Result<String> {
     let ended = Command::new("bash")
         .args(["-c", command])
@@ -18,7 +18,7 @@ pub fn run(folder: &Path, command: &str, environment: &[(&str, &str)]) -> Result
     Ok(said)
 }
 
-/// A folder for what is the same for every run: these commands fill it once.
+/// A cache folder that the script `fill` populates once.
 pub fn kept(name: &str, fill: &str) -> Result<PathBuf> {
     let home = std::env::var("HOME").context("HOME is not set")?;
     let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
@@ -33,7 +33,7 @@ pub fn kept(name: &str, fill: &str) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// A Go module as it was published, in a folder of its own, where its tests can be compiled.
+/// Copies a published Go module into a writable folder, where its tests can be compiled.
 pub fn go_module(folder: &Path, module: &str) -> Result<PathBuf> {
     let found = run(folder, &format!("go mod download -json {module}"), &[])?;
     let found: serde_json::Value = serde_json::from_str(&found)?;

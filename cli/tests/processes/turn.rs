@@ -1,18 +1,18 @@
-//! One test at a time, whatever it tests: each has the machine to itself.
+//! Serializes the tests, so that each has the machine to itself.
 
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard};
 
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Held by the one test that runs.
+/// The lock that the running test holds.
 pub fn turn() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME
         .lock()
         .unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// The program that is tested.
+/// The path of the `quorate` binary under test.
 pub fn quorate() -> PathBuf {
     PathBuf::from(env!("CARGO_BIN_EXE_quorate"))
 }

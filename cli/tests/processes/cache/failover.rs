@@ -1,4 +1,4 @@
-//! A cluster whose primaries are killed under its clients.
+//! Tests failover of a Cache cluster whose primaries are killed under load.
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::{Expect, Member, signal};
@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use super::{Cache, DEADLINE, KIND};
 use crate::turn::turn;
 
-/// So many keys redis-cli writes and reads.
+/// The number of keys that redis-cli writes and reads.
 const KEYS: u32 = 3000;
 
 #[test]
@@ -28,7 +28,7 @@ fn killed_primaries_are_succeeded_and_nothing_acknowledged_is_lost() -> Result<(
     cache.judge(load)
 }
 
-/// It is sent from one member to the other, and its own check is content.
+/// redis-cli follows redirects to every key, and `--cluster check` passes.
 fn redis_cli_finds_every_key(cache: &Cache, endpoint: &str) -> Result<()> {
     let all = format!("redis-cli -c -u {endpoint} | grep -v '^-> Redirected'");
     let written = format!("seq {KEYS} | sed 's/.*/set key-& &/' | {all} | sort | uniq -c");
@@ -50,14 +50,14 @@ fn redis_cli_finds_every_key(cache: &Cache, endpoint: &str) -> Result<()> {
 }
 
 pub(super) fn wait_succeeded(cache: &Cache, shard: u32, name: &str) -> Result<()> {
-    cache.up.wait("another is the primary", DEADLINE, || {
+    cache.up.wait("a replica is promoted", DEADLINE, || {
         Ok(primaries(cache, shard)?
             .iter()
             .any(|primary| primary != name))
     })
 }
 
-/// Who says to be a shard's primary: one that is cut off does not hear of the next.
+/// The members that claim to be a shard's primary. A partitioned one does not learn of its successor.
 fn primaries(cache: &Cache, shard: u32) -> Result<Vec<String>> {
     let resource = cache.up.get(KIND, "demo")?;
     let role = format!("Primary of {shard}");

@@ -1,4 +1,4 @@
-//! One shard of three members under the faults that are no kill: whatever is acknowledged meanwhile is so by who took over.
+//! Tests one shard of three members under pauses, partitions, upgrades, full disks and power loss.
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::{Crash, CrashFs, Expect, Load, NetworkPartition, signal};
@@ -35,7 +35,7 @@ fn what_replicas_acknowledged_outlives_a_pause_a_cut_and_an_upgrade() -> Result<
     cache.judge(load)
 }
 
-/// It also shows that the clients' judge sees a loss.
+/// Also shows that the checker detects lost writes.
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
 fn what_a_primary_acknowledged_outlives_an_upgrade_and_not_a_cut() -> Result<()> {
@@ -95,7 +95,7 @@ fn a_cache_serves_on_full_disks_and_begins_empty_after_a_loss_of_power() -> Resu
     Ok(())
 }
 
-/// From the other members; its clients still reach it.
+/// Partitions the primary from the other members. Clients still reach it.
 fn cut_off(cache: &Cache, load: &Load) -> Result<()> {
     let old = primary(cache, 0)?;
     let all = cache.up.members()?.into_iter().map(|member| member.address);
@@ -110,7 +110,7 @@ fn cut_off(cache: &Cache, load: &Load) -> Result<()> {
     Ok(())
 }
 
-/// To a revision that can be told from the one before.
+/// Upgrades to a revision with observably different behaviour.
 fn upgrade(cache: &Cache, load: &Load, mut spec: Value) -> Result<()> {
     spec["ttlJitterPercent"] = json!(50);
     let old = cache.up.members()?;
@@ -121,13 +121,13 @@ fn upgrade(cache: &Cache, load: &Load, mut spec: Value) -> Result<()> {
         cache.up.wait_restarted(&old, DEADLINE)?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)
     })?;
-    cache.up.wait("a key lives a tenth less", DEADLINE, || {
+    cache.up.wait("the TTL jitter applies", DEADLINE, || {
         let said = ask(cache, "set life 1 ex 10000\nttl life")?;
         Ok((4900..9000).contains(&said.trim_start_matches("OK").trim().parse::<u32>()?))
     })
 }
 
-/// What the primary says to these lines.
+/// Sends these commands to the primary, and returns the replies.
 fn ask(cache: &Cache, lines: &str) -> Result<String> {
     let host = primary(cache, 0)?.address;
     cache.paste(&[&format!("echo '{lines}' | timeout 60 redis-cli -h {host}")])

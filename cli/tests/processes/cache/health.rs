@@ -1,4 +1,4 @@
-//! A cluster with a stopped member: what clients are told, and what an upgrade does.
+//! Tests a cluster with a paused member: what clients see, and how an upgrade reacts.
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::{Member, signal};

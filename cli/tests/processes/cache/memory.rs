@@ -1,4 +1,4 @@
-//! A member takes no more memory than it was given, whatever comes: several members, each under a load that others fell to.
+//! Tests that a member stays within its memory budget, with one member for each adversarial load pattern.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -12,28 +12,28 @@ use serde_json::json;
 use super::{Cache, KIND};
 use crate::turn::turn;
 
-/// Of a small budget the program is a large part, and a tenth is little.
+/// A small budget is the hard case: the program is a large part of it, and the 10 % margin is small.
 const MEGABYTES: u64 = 64;
-/// Beyond the budget a member may take a tenth of it.
+/// A member may exceed its budget by 10 %.
 const MOST_PERCENT: u64 = 110;
-/// A round writes so much, or connects so often.
+/// The bytes written, and the connections opened, per round.
 const ROUND: usize = 8 << 20;
 const CONNECTIONS: usize = 500;
-/// So many rounds write more than the budget.
+/// Enough rounds to write more than the budget.
 const ROUNDS: usize = 14;
-/// In the soak.
+/// The duration in a soak run.
 const LONG: Duration = Duration::from_mins(30);
-/// A request is no larger, unless a value is.
+/// The size of a pipelined batch, unless one value is larger.
 const BATCH: usize = 256 << 10;
 
-/// What clients do in a round.
+/// One round of a load pattern.
 type Round = fn(address: &str, number: usize, rng: &mut Rng) -> Result<()>;
 
 const LOADS: [(&str, Round); 7] = [
     (
         "values that grow from 64 B to 4 KiB",
         |address, number, _| {
-            // Room that was cut for small values has to serve large ones, and the other way round.
+            // Memory allocated for small values must be reused for large ones, and the reverse.
             let size = 64 << (number / 2 % 7);
             Client::open(address)?.set(std::iter::repeat_n(size, ROUND / (size + 64)))
         },
@@ -46,7 +46,7 @@ const LOADS: [(&str, Round); 7] = [
         std::thread::scope(|scope| {
             let burst = || Client::open(address)?.set([1 << 20; 2]);
             let bursts: Vec<_> = (0..32).map(|_| scope.spawn(burst)).collect();
-            // Where too much waits, connections are lost: that is how the memory is kept.
+            // The member closes connections when too much is buffered, to stay within its budget.
             let served = bursts
                 .into_iter()
                 .filter_map(|burst| burst.join().ok()?.ok());
@@ -60,7 +60,7 @@ const LOADS: [(&str, Round); 7] = [
         let mut clients = clients.collect::<Result<Vec<_>>>()?;
         for client in &mut clients {
             client.set([1024; 8])?;
-            // Nobody takes the answer.
+            // The reply is never read.
             client.0.get_mut().write_all(b"GET 1\r\n")?;
         }
         Ok(())
@@ -69,7 +69,7 @@ const LOADS: [(&str, Round); 7] = [
         let mut client = Client::open(address)?;
         client.set([1024; ROUND / 1024])?;
         ensure!(client.ask("SETRANGE a 99999 v")? == ":100000");
-        // It is asked for too often to go.
+        // Keep the key hot, so that it is not evicted.
         client.ask("TOUCH a a a")?;
         client.ask(&format!("MGET{}", " a".repeat(150)))?;
         let length = 150 * ("$100000\r\n\r\n".len() as u64 + 100_000);
@@ -93,7 +93,7 @@ const LOADS: [(&str, Round); 7] = [
         let clients =
             (0..CONNECTIONS / 2).map(|_| Client::open(&address.replace(":6379", ":7070")));
         for client in &mut clients.collect::<Result<Vec<_>>>()? {
-            // It may be refused before it has said all.
+            // The member may close the connection before the headers are complete.
             let _ = client.0.get_mut().write_all(head.as_bytes());
         }
         Ok(())
@@ -142,7 +142,7 @@ impl Client {
         request.clear();
         for _ in 0..std::mem::take(sent) {
             let answer = self.line()?;
-            // It may refuse what it has no room for.
+            // An OOM error is allowed.
             let is_known = answer == "+OK" || answer.starts_with("-OOM");
             ensure!(is_known, "{answer:?}");
         }
@@ -188,7 +188,7 @@ fn no_load_makes_a_member_take_more_memory_than_it_was_given() -> Result<()> {
 #[test]
 #[ignore = "it moves gigabytes: make soak PART=processes"]
 fn what_waits_for_replicas_is_part_of_the_memory() -> Result<()> {
-    // Its clients have more under way than a quarter of the small budget.
+    // The clients have more in flight than a quarter of the small budget.
     const MEGABYTES: u64 = 384;
     let _turn = turn();
     let spec = json!({ "mode": "Cluster", "replicas": 2, "memory": format!("{MEGABYTES}Mi") });
@@ -224,7 +224,7 @@ fn what_waits_for_replicas_is_part_of_the_memory() -> Result<()> {
     Ok(())
 }
 
-/// The most that was ever resident of a process.
+/// The peak resident set size of a process.
 fn most_megabytes(pid: i32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
     let most = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

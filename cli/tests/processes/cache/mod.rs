@@ -1,4 +1,4 @@
-//! A Cache: what `up` tells people to try works as it is told, with Redis' own programs.
+//! Cache tests on real processes: the fixture, and the commands that `up` suggests, run with Redis's own tools.
 
 mod connections;
 mod failover;
@@ -31,7 +31,7 @@ struct Cache {
 }
 
 impl Cache {
-    /// Ready, of this file.
+    /// Starts the resource in this file, and waits until it is Ready.
     fn start(file: &str, folder: TempDir) -> Result<Self> {
         let begun = Instant::now();
         let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", file])?;
@@ -40,7 +40,7 @@ impl Cache {
         Ok(Self { up, folder })
     }
 
-    /// A cluster of so many shards, each with a replica that acknowledges.
+    /// A cluster with this many shards, each with a synchronous replica.
     fn of_shards(shards: u32) -> Result<Self> {
         let spec = json!({ "mode": "Cluster", "shards": shards, "replicas": 1, "replication": { "acknowledge": "Replica" } });
         Self::of(&spec, tempfile::tempdir()?)
@@ -50,23 +50,23 @@ impl Cache {
         Self::start(&manifest(spec, &folder)?, folder)
     }
 
-    /// Clients that write all the time.
+    /// Starts clients that write continuously.
     fn load(&self) -> Result<Load> {
         let endpoints = self.up.endpoints(KIND, "demo")?;
         Load::start("cache", endpoints, Clients::default())
     }
 
-    /// Ends them: nothing acknowledged is lost.
+    /// Stops the clients, and checks that no acknowledged write is lost.
     fn judge(&self, load: Load) -> Result<()> {
         load.finish(&self.up.endpoints(KIND, "demo")?)
     }
 
-    /// Runs these lines as a person would paste them; answers what they said.
+    /// Runs these lines in a shell, and returns their output.
     fn paste(&self, lines: &[&str]) -> Result<String> {
         paste(self.folder.path(), lines)
     }
 
-    /// The same with all that `up` tells to try, but for the commands that look at the resource.
+    /// Runs the client commands that `up` suggested, except those that inspect the resource.
     fn try_what_is_told(&self) -> Result<String> {
         let said = std::fs::read_to_string(self.up.log())?;
         let told = said.lines().map(str::trim).filter(|line| {
@@ -77,7 +77,7 @@ impl Cache {
     }
 
     fn wait_tried(&self) -> Result<()> {
-        self.up.wait("what is told works", DEADLINE, || {
+        self.up.wait("the suggested commands work", DEADLINE, || {
             let said = self.try_what_is_told()?;
             ensure!(said == "OK\nhello\n", "{said:?}");
             Ok(true)
@@ -157,7 +157,7 @@ fn nobody_else_is_served(mode: &str, shards: u32) -> Result<()> {
     Ok(())
 }
 
-/// A file with a resource of this spec.
+/// Writes a manifest with this spec.
 fn manifest(spec: &Value, folder: &TempDir) -> Result<String> {
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "Cache",

@@ -1,4 +1,4 @@
-//! A cluster that gets a shard more, and loses it again, under its clients.
+//! Tests resharding under load: a shard is added and then removed.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{Cache, DEADLINE, KIND};
 use crate::turn::turn;
 
-/// So many keys are written before by HTTP, which sends from one member to the other, and read in the end.
+/// Keys written over HTTP, with redirects, before resharding and read afterwards.
 const KEYS: usize = 1000;
 
 #[test]

@@ -1,5 +1,5 @@
-//! One broker that becomes three, of which the leader is killed again and again, and which are then restarted one by one, under a client
-//! that others wrote (kcat).
+//! Tests a CommitLog under kcat load: it scales from one broker to three, loses its leader repeatedly, and is restarted broker
+//! by broker.
 
 use std::time::Instant;
 
@@ -15,7 +15,7 @@ use crate::turn::turn;
 
 pub const BROKERS: usize = 3;
 
-/// The resource with so many brokers, which log so much.
+/// A manifest with this many brokers and this log filter.
 fn resource(brokers: usize, filter: &str) -> String {
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog",
@@ -26,14 +26,14 @@ fn resource(brokers: usize, filter: &str) -> String {
 }
 
 impl Log {
-    /// Three brokers, once they are Ready.
+    /// Starts three brokers, and waits until they are Ready.
     pub(super) fn of_several(folder: TempDir) -> Result<Self> {
         let file = folder.path().join("resource.yaml");
         std::fs::write(&file, resource(BROKERS, "info"))?;
         Self::start(path(&file)?, folder)
     }
 
-    /// The leader of what is written to, and how many replicas are in sync.
+    /// The leader and ISR size of the load's partition.
     pub(super) fn partition(&self, addresses: &str) -> Result<(i64, usize)> {
         let said = self.paste(&[&format!("kcat -b {addresses} -L -J -t {TOPIC}")])?;
         let said: Value = serde_json::from_str(&said)?;
@@ -116,7 +116,7 @@ fn brokers_that_are_killed_or_restarted_lose_nothing_and_clients_go_on() -> Resu
     Ok(())
 }
 
-/// Those that stay are not even restarted, and what it kept is theirs.
+/// Adds and removes a broker. The others are not restarted, and they take over its partitions.
 fn another_comes_and_goes(log: &Log, addresses: &str) -> Result<()> {
     let before = log.up.members()?;
     log.scale(BROKERS + 1)?;
@@ -137,7 +137,7 @@ fn another_comes_and_goes(log: &Log, addresses: &str) -> Result<()> {
     );
     let read = log.paste(&[&format!("{client} -C -e -q")])?;
     ensure!(read == "hello\n", "{read:?}");
-    let refused = log.scale(1).err().context("three are the fewest")?;
+    let refused = log.scale(1).err().context("scaling below three brokers must be refused")?;
     ensure!(refused.to_string().contains("cannot become 1"), "{refused}");
     Ok(())
 }

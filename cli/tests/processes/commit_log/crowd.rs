@@ -1,4 +1,4 @@
-//! Very many connections, and very many partitions.
+//! Stress tests with 10,000 connections and 1,000 partitions.
 
 use std::io::Write;
 use std::net::TcpStream;
@@ -13,7 +13,7 @@ use super::brokers::BROKERS;
 use super::{DEADLINE, EXAMPLE, Log, READ, RECORDS, numbers, path};
 use crate::turn::turn;
 
-/// With those of the load they are within `maxClients`.
+/// Together with the load's connections this stays within `maxClients`.
 const CONNECTIONS: usize = 9_980;
 
 #[test]
@@ -29,7 +29,7 @@ fn ten_thousand_requests_that_never_end_keep_nobody_from_writing() -> Result<()>
     load.window("10,000 half-open connections", Expect::Service, || {
         let crowd = (0..CONNECTIONS).map(|_| {
             let mut one = TcpStream::connect(&address)?;
-            // The beginning of a request of a megabyte.
+            // The start of a 1 MiB request.
             one.write_all(&[0, 16, 0, 0, 0, 0])?;
             Ok(one)
         });
@@ -40,7 +40,7 @@ fn ten_thousand_requests_that_never_end_keep_nobody_from_writing() -> Result<()>
     let most = log.paste(&[&format!("awk '/VmHWM/ {{ print $2 }}' /proc/{pid}/status")])?;
     let most: u64 = most.trim().parse()?;
     println!("commit log: it took {} MiB at most", most >> 10);
-    ensure!(most < 128 << 10, "more than connections may hold");
+    ensure!(most < 128 << 10, "memory exceeds the connection budget");
     log.judge(load)
 }
 
@@ -58,7 +58,7 @@ fn a_thousand_partitions_are_made_and_outlive_a_broker() -> Result<()> {
     std::fs::write(&file, resource.to_string())?;
     let log = Log::start(path(&file)?, folder)?;
     let address = format!("{}:9092", log.broker(0)?.address);
-    // Of each partition its leader, and how many are in sync.
+    // The leader and ISR size of each partition.
     let partitions = || -> Result<Vec<(i64, usize)>> {
         let ask = format!("kcat -b {address} -L -J -t many -X allow.auto.create.topics=true");
         let said: Value = serde_json::from_str(&log.paste(&[&ask])?)?;
@@ -84,7 +84,7 @@ fn a_thousand_partitions_are_made_and_outlive_a_broker() -> Result<()> {
     let led = all.iter().filter(|one| one.0 == 2).count();
     ensure!((300..370).contains(&led), "one of three leads {led}");
     signal(log.broker(2)?.pid, Signal::STOP)?;
-    let succeeded = after("others lead all that a silent broker led", &|| {
+    let succeeded = after("the paused broker's partitions have new leaders", &|| {
         Ok(partitions()?.iter().all(|one| (0..2).contains(&one.0)))
     });
     signal(log.broker(2)?.pid, Signal::CONT)?;

@@ -1,4 +1,4 @@
-//! Three brokers under the faults that are no kill.
+//! Tests brokers under pauses, partitions, full disks, power loss and corrupt segments.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -13,18 +13,18 @@ use super::{DEADLINE, EXAMPLE, KIND, Log, READ, numbers};
 use crate::turn::turn;
 
 const CAPACITY_BYTES: u64 = 4 << 30;
-/// Where a segment is damaged: all around it was acknowledged before the first fault.
+/// The byte at which a segment is damaged. All records around it were acknowledged before the first fault.
 const DAMAGED_AT: usize = 100_000;
 
 impl Log {
-    /// Under load, of which a group has read some.
+    /// Starts the load, and lets a consumer group read some of it.
     fn loaded(&self) -> Result<(Load, String)> {
         let (load, addresses) = (self.load()?, self.addresses()?);
         ensure!(self.read_on(&addresses)? == numbers(0..READ));
         Ok((load, addresses))
     }
 
-    /// As the others tell it.
+    /// Waits until another broker reports a new leader.
     fn wait_succeeded(&self, old: i64) -> Result<()> {
         let other = self.broker((old + 1) % BROKERS as i64)?.address;
         self.up.wait("another one leads", DEADLINE, || {
@@ -124,9 +124,9 @@ fn a_segment_that_is_damaged_or_cut_short_is_fetched_anew() -> Result<()> {
                         true => file.write_all_at(&[whole[DAMAGED_AT] ^ 4], DAMAGED_AT as u64)?,
                         false => file.set_len(DAMAGED_AT as u64)?,
                     }
-                    // A start looks at once, and the scrubber within a day.
+                    // A restart checks segments at once, whereas the scrubber takes up to a day.
                     signal(broker.pid, Signal::KILL)?;
-                    log.up.wait("it is as it was", DEADLINE, || {
+                    log.up.wait("the segment is repaired", DEADLINE, || {
                         Ok(std::fs::read(&segment)?.starts_with(whole))
                     })?;
                     log.wait_well(&addresses)

@@ -1,5 +1,4 @@
-//! A CommitLog: what `up` tells people to try works as it is told, and a client that others wrote (kcat) loses nothing while the
-//! broker is killed under it.
+//! CommitLog tests on real processes: the fixture, the commands that `up` suggests, and kcat under broker kills.
 
 mod brokers;
 mod crowd;
@@ -23,11 +22,11 @@ use crate::turn::{quorate, turn};
 const KIND: &str = "commitlogs";
 const DEADLINE: Duration = Duration::from_secs(60);
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/commit-log.yaml");
-/// So many records are to be acknowledged before the first kill, and after each.
+/// Records to acknowledge before the first kill, and after each.
 const RECORDS: usize = 20_000;
-/// So many records a group reads at a time.
+/// Records that the consumer group reads at a time.
 const READ: u64 = 5_000;
-/// The host takes a process that dies sooner for one in a crash loop: after the seventh it waits 30 s with the next.
+/// The host counts a process that dies sooner as crash looping. After seven such exits its backoff is 30 s.
 const LONG_ENOUGH: Duration = Duration::from_secs(5);
 
 struct Log {
@@ -36,7 +35,7 @@ struct Log {
 }
 
 impl Log {
-    /// Ready, of this file.
+    /// Starts the resource in this file, and waits until it is Ready.
     fn start(file: &str, folder: TempDir) -> Result<Self> {
         let begun = Instant::now();
         let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", file])?;
@@ -46,9 +45,9 @@ impl Log {
         Ok(Self { up, folder })
     }
 
-    /// Tries out what `up` tells, but for the commands that look at the resource.
+    /// Runs the client commands that `up` suggested, except those that inspect the resource.
     fn wait_tried(&self) -> Result<()> {
-        self.up.wait("what is told works", DEADLINE, || {
+        self.up.wait("the suggested commands work", DEADLINE, || {
             let said = std::fs::read_to_string(self.up.log())?;
             let told = said.lines().map(str::trim).filter(|line| {
                 let begins = ["echo hello | kcat ", "kcat ", "quorate get secret "];
@@ -64,7 +63,7 @@ impl Log {
         paste(self.folder.path(), lines)
     }
 
-    /// Where clients find any of the brokers.
+    /// The bootstrap servers.
     fn addresses(&self) -> Result<String> {
         let endpoints = self.up.endpoints(KIND, "demo")?;
         let addresses = endpoints.iter().map(|one| one.strip_prefix("kafka://"));
@@ -72,7 +71,7 @@ impl Log {
         Ok(addresses.context("URLs of Kafka's")?.join(","))
     }
 
-    /// A client that writes rising numbers, once there are enough of them.
+    /// Starts a producer of increasing numbers, and waits for enough acknowledgements.
     fn load(&self) -> Result<Load> {
         let endpoints = self.up.endpoints(KIND, "demo")?;
         let load = Load::start("commit log", endpoints, Numbers::default())?;
@@ -80,14 +79,14 @@ impl Log {
         Ok(load)
     }
 
-    /// Ends it: all records are there, once and in order, and a group that read the first ones reads on.
+    /// Stops the load. Checks that all records are present once and in order, and that the group resumes at its offset.
     fn judge(&self, load: Load) -> Result<()> {
         load.finish(&self.up.endpoints(KIND, "demo")?)?;
         ensure!(self.read_on(&self.addresses()?)? == numbers(READ..2 * READ));
         Ok(())
     }
 
-    /// A group reads on from where it was.
+    /// Consumes from the group's committed offset.
     fn read_on(&self, address: &str) -> Result<String> {
         let options = "-q -X auto.offset.reset=earliest";
         self.paste(&[&format!(
@@ -124,7 +123,7 @@ fn a_killed_broker_loses_nothing_acknowledged_and_groups_go_on() -> Result<()> {
     Ok(())
 }
 
-/// As they are written, and should be read.
+/// The expected output for this range of records.
 fn numbers(range: std::ops::Range<u64>) -> String {
     range.map(|number| format!("{number}\n")).collect()
 }

@@ -1,4 +1,4 @@
-//! What a person does from a terminal while all is served, with our command and with curl.
+//! Checks `quorate kafka` and the broker's HTTP API against a running CommitLog.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
@@ -7,7 +7,7 @@ use super::{Log, READ, TOPIC};
 
 const LINES: &str = "lines";
 
-/// `quorate kafka` writes, reads, and tells how it is. The group has read so often.
+/// Produces, consumes and inspects with `quorate kafka` and curl. The consumer group has read `reads` times before.
 pub fn look(log: &Log, reads: u64) -> Result<()> {
     let read = log.paste(&[
         &format!("seq 5000 | quorate kafka produce {LINES}"),

@@ -1,4 +1,4 @@
-//! A cluster with clients on it, and the windows in which faults are measured.
+//! Test fixture: a RaftCluster under client load, with measured fault windows.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -26,13 +26,13 @@ pub struct Cluster {
     _turn: MutexGuard<'static, ()>,
 }
 
-/// What the resource says.
+/// The spec fields that tests vary.
 #[derive(Clone, Debug)]
 pub struct Spec {
     pub members: u32,
     pub image: Option<String>,
     pub version: Option<String>,
-    /// Of each volume.
+    /// The size of each volume.
     pub size: Option<&'static str>,
 }
 
@@ -62,13 +62,13 @@ pub fn variant(name: &str) -> PathBuf {
 }
 
 impl Cluster {
-    /// Starts `quorate up` on a new folder, waits until it is Ready, and lets clients loose on it.
+    /// Starts `quorate up` in a new folder, waits until the resource is Ready, and starts the clients.
     pub fn start(name: &str, spec: &Spec, arguments: &[&str]) -> Result<Self> {
         let (turn, folder) = (turn(), tempfile::tempdir()?);
         Self::start_in(name, spec, arguments, folder, turn)
     }
 
-    /// The same, with a disk of our own beneath the volumes, of so many bytes for all of them.
+    /// Like [`Cluster::start`], with the volumes on a fault-injecting file system of `capacity` bytes in total.
     pub fn start_on_disk(
         name: &str,
         spec: &Spec,
@@ -175,19 +175,19 @@ impl Cluster {
         self.up.wait_ready(KIND, &self.name, deadline)
     }
 
-    /// How often a member was started again.
+    /// A member's restart count.
     pub fn restarts(&self, member: &str) -> Result<i64> {
         let pod = self.up.get("pods", member)?;
         let count = &pod["status"]["containerStatuses"][0]["restartCount"];
         Ok(count.as_i64().unwrap_or(0))
     }
 
-    /// See [`Load::wait_served_meanwhile`].
+    /// See [`Load::wait_served_during_fault`].
     pub fn wait_served(&self) -> Result<()> {
         self.load.wait_served_during_fault()
     }
 
-    /// One fault in which the group serves on, see [`Load::window`]: `inject` returns when it is over and repaired.
+    /// Measures a fault during which the group must keep serving. `inject` returns once the fault is repaired.
     pub fn window(
         &mut self,
         fault: &str,
@@ -196,7 +196,7 @@ impl Cluster {
         self.measured(fault, Expect::Service, inject)
     }
 
-    /// The same for a total outage, in which nothing can be acknowledged.
+    /// Measures a total outage, during which nothing can be acknowledged.
     pub fn outage(
         &mut self,
         fault: &str,
@@ -215,13 +215,13 @@ impl Cluster {
         load.window(fault, expect, || inject(self)).map(drop)
     }
 
-    /// Ends the run after `result`; after a failure the members end at once, as they hold files of a disk that is
-    /// unmounted when this returns.
+    /// Finishes the run if `result` is `Ok`. After a failure the members stop at once, because they hold files on a disk that
+    /// is unmounted when this returns.
     pub fn finish_after(self, result: Result<()>) -> Result<()> {
         result.and_then(|()| self.finish())
     }
 
-    /// Ends the run, see [`Load::finish`].
+    /// Stops the clients and checks their history with [`Load::finish`].
     pub fn finish(self) -> Result<()> {
         self.wait_ready(DEADLINE)?;
         let endpoints = self.up.endpoints(KIND, &self.name)?;

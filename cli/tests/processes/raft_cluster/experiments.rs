@@ -1,4 +1,4 @@
-//! The experiments of `chaos-mesh/`, as `quorate chaos run` does them.
+//! Runs experiments from `chaos-mesh/` with `quorate chaos run`.
 
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
@@ -10,14 +10,14 @@ use rustix::process::Signal;
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 use crate::turn::quorate;
 
-/// From a package's folder, where cargo runs its tests.
+/// Relative to the package folder, where cargo runs tests.
 const CUT_OFF: &str = "../chaos-mesh/raft-cluster/member-cut-off.yaml";
 const DISKS_SLOW: &str = "../chaos-mesh/raft-cluster/disks-slow.yaml";
 const NO_QUORUM: &str = "../chaos-mesh/raft-cluster/no-quorum.yaml";
 
 #[test]
 fn an_experiment_is_judged_and_its_fault_ends_with_it() -> Result<()> {
-    // The name that the files mean.
+    // The experiments select the resource `demo`.
     let mut cluster = Cluster::start("demo", &Spec::default(), &["--chaos"])?;
     let before = cluster.members()?;
     let files = [
@@ -42,7 +42,7 @@ fn an_experiment_is_judged_and_its_fault_ends_with_it() -> Result<()> {
             wait("the member is cut off", true)?;
             run.kill()?;
             run.wait()?;
-            wait("`up` mends what is left", false)
+            wait("`up` removes the leftover fault", false)
         },
     )?;
     cluster.outage("no quorum by a file, interrupted", |cluster| {
@@ -57,7 +57,7 @@ fn an_experiment_is_judged_and_its_fault_ends_with_it() -> Result<()> {
         cluster.wait_ready(DEADLINE)
     })?;
     let after = cluster.members()?;
-    ensure!(after == before, "started anew: {before:?} {after:?}");
+    ensure!(after == before, "members restarted: {before:?} {after:?}");
     cluster.finish()
 }
 
@@ -70,7 +70,7 @@ fn begin(cluster: &Cluster, file: &str) -> Result<Child> {
     Ok(run)
 }
 
-/// Whether a rule speaks of any of them.
+/// Whether an iptables rule blocks any of these members.
 fn is_cut(members: &BTreeMap<String, Member>) -> Result<bool> {
     let rules = Command::new("iptables")
         .args(["-w", "-S", "INPUT"])

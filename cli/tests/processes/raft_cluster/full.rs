@@ -1,4 +1,4 @@
-//! The disk of all members full to the last byte, and space again; and one that is short of a log's whole segment.
+//! Tests disks that are completely full, and disks with less space than a whole log segment.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,12 +11,12 @@ use serde_json::Value;
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 
 const CAPACITY_BYTES: u64 = 4 << 30;
-/// What a segment of a member's log takes when there is room: the default of quorate_group_core::Config.
+/// The normal size of a log segment: the default of `quorate_group_core::Config`.
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Above the reserve, so that writes are taken; not room for a segment of each of the three members.
+/// Above the reserve, so that writes are accepted, but too little for a segment on each of the three members.
 const SHORT_BYTES: u64 = 112 << 20;
 
-/// Status and body of a request to a member, by curl.
+/// The status and body of a curl request.
 fn curl(arguments: &[&str]) -> Result<(String, String)> {
     let output = Command::new("curl")
         .args(["-sS", "--max-time", "10", "-w", "\n%{http_code}"])
@@ -37,7 +37,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
         let endpoints = cluster.up.endpoints(KIND, &cluster.name)?;
         let url = |endpoint: &String| format!("{endpoint}/kv/full");
         let first = url(endpoints.first().context("an endpoint")?);
-        // While a leader is being elected, a member may refuse what it serves a moment later.
+        // During an election a member may refuse a request that it serves a moment later.
         let written = || {
             let put = curl(&["-X", "PUT", "--data", "before", &first])?;
             ensure!(put.0.starts_with('2'), "{put:?}");
@@ -72,7 +72,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
             Ok(told(&cluster.up.get(KIND, &cluster.name)?))
         })?;
 
-        // A member that dies now finds a full disk at its start; the other two elect, and serve reads.
+        // A member that dies now restarts on a full disk. The other two elect a leader and serve reads.
         let old = cluster.leader()?;
         let restarts = cluster.restarts(&old.name)?;
         signal(old.pid, Signal::KILL)?;
@@ -95,7 +95,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
         cluster.wait_ready(DEADLINE)?;
         cluster
             .up
-            .wait("the resource takes it back", DEADLINE, || {
+            .wait("the DiskFull condition clears", DEADLINE, || {
                 Ok(!told(&cluster.up.get(KIND, &cluster.name)?))
             })?;
         read(cluster, &first)
@@ -108,7 +108,7 @@ fn segments(folder: &Path) -> Result<Vec<u64>> {
     let mut sizes = Vec::new();
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
-        // What was there a moment ago may be a log's file that was dropped meanwhile.
+        // The file may have been deleted since it was listed.
         let Ok(metadata) = entry.metadata() else {
             continue;
         };
@@ -136,7 +136,7 @@ fn a_log_that_rolls_on_a_short_disk_gets_a_smaller_segment_and_nobody_ends() -> 
         let endpoint = cluster.up.endpoints(KIND, &cluster.name)?.remove(0);
         let url = format!("{endpoint}/kv/large");
         cluster.up.wait("a smaller segment", DEADLINE, || {
-            // Other files grow too: the disk is as short again before every write.
+            // Other files grow too, so reset the free space before every write.
             disk.set_capacity(disk.used() + SHORT_BYTES);
             curl(&["-X", "PUT", "--data-binary", &large, &url])?;
             Ok(segments(disk.path())?

@@ -1,5 +1,5 @@
-//! Grey failures: a leader that hears and is heard, and cannot work. Another leads before long, and clients are served while
-//! the failure lasts.
+//! Tests grey failures: a leader that is reachable but cannot work. Another member must soon take over, and clients must be
+//! served while the failure lasts.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use rustix::process::Signal;
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 
 const CAPACITY_BYTES: u64 = 4 << 30;
-/// Below the reserve of free space, and more than is written while the fault lasts.
+/// Below the free space reserve, and more than is written during the fault.
 const LITTLE_ROOM: Fault = Fault::FreeSpace(48 << 20);
-/// What a write and an fsync take on a slow disk, each.
+/// The latency of each write and fsync on a slow disk.
 const SLOW: Fault = Fault::Slow(Duration::from_millis(100));
-/// Of these times a process on a slow core runs for the first and stands for the second.
+/// A throttled process alternates between running and being paused for these durations.
 const RUNS: Duration = Duration::from_millis(15);
 const STANDS: Duration = Duration::from_millis(185);
 
-/// Waits until another member leads than this one, and clients are served.
+/// Waits until another member is the leader and clients are served.
 fn wait_relieved(cluster: &Cluster, old: &Member) -> Result<()> {
     cluster.up.wait("another leads", DEADLINE, || {
         Ok(cluster.leader()?.name != old.name)
@@ -30,7 +30,7 @@ fn wait_relieved(cluster: &Cluster, old: &Member) -> Result<()> {
     cluster.wait_served()
 }
 
-/// The leader's disk gets a fault, and the resource says so.
+/// Injects a fault into the leader's disk, and checks that the resource reports it.
 fn ail(cluster: &mut Cluster, disk: &CrashFs, fault: Fault, reasons: &[&str]) -> Result<()> {
     cluster.window(&format!("the leader's disk: {fault:?}"), |cluster| {
         let old = cluster.leader()?;
@@ -65,7 +65,7 @@ fn a_leader_whose_disk_fails_or_is_slow_or_whose_core_is_gives_way() -> Result<(
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("slow", &spec, &[], CAPACITY_BYTES)?;
     let result = ail(&mut cluster, &disk, Fault::Broken, &["PodNotStarting"])
-        // Many writes on a slow disk are as good as none, for moments.
+        // Under many writes a slow disk briefly looks stalled.
         .and_then(|()| ail(&mut cluster, &disk, SLOW, &["DiskSlow", "DiskStalled"]))
         .and_then(|()| {
             cluster.window("the leader's core is slow", |cluster| {
@@ -80,7 +80,7 @@ fn a_leader_whose_disk_fails_or_is_slow_or_whose_core_is_gives_way() -> Result<(
     cluster.finish_after(result)
 }
 
-/// A process that runs for a small part of the time, until this is dropped.
+/// Throttles a process with SIGSTOP and SIGCONT until it is dropped.
 struct SlowCore {
     over: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,

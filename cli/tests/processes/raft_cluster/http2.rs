@@ -1,4 +1,4 @@
-//! HTTP/2 as a stranger reads its specification: h2spec, unmodified, on a member's own port.
+//! Runs the unmodified h2spec conformance suite against a member's client port.
 
 use std::collections::BTreeSet;
 use std::process::Command;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use super::cluster::{Cluster, KIND, Spec};
 
 const H2SPEC: &str = "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible";
-/// What it finds. The port speaks HTTP/1.1 too: an invalid preface is refused in its words, and then the connection ends.
+/// The known failure. The port also speaks HTTP/1.1, so an invalid preface gets an HTTP/1.1 error before the connection closes.
 const KNOWN: [&str; 1] = ["× 2: Sends invalid connection preface"];
 
 #[test]

@@ -1,4 +1,4 @@
-//! Members killed, stopped and cut off.
+//! Tests members that are killed, paused or partitioned.
 
 use anyhow::{Result, ensure};
 use quorate_world::{NetworkPartition, signal};

@@ -1,5 +1,5 @@
-//! A RaftCluster: at least eight clients write and read throughout, every acknowledged write must be there at the end,
-//! and the history must be linearizable.
+//! RaftCluster tests on real processes. At least eight clients write and read throughout. Every acknowledged write must
+//! survive, and the history must be linearizable.
 
 mod cluster;
 

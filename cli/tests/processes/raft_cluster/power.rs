@@ -1,4 +1,4 @@
-//! Power lost: all members die at once, and with them every byte that no fsync covered.
+//! Tests power loss: all members die at once, and every byte that was not fsynced is lost.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ const POWER_LOST: &str = "all members killed, un-synced bytes lost";
 const DAMAGED: &str = "MemberDamaged";
 const CAPACITY_BYTES: u64 = 4 << 30;
 
-/// A damaged member does not heal here, and nothing is gained by waiting on.
+/// Fails early if a member is damaged, because it would not recover here.
 fn wait_ready_or_damaged(cluster: &Cluster) -> Result<()> {
     let mut damaged = false;
     cluster.up.wait("Ready, or damaged", DEADLINE, || {
@@ -54,7 +54,7 @@ fn acknowledged_writes_survive_the_loss_of_every_unsynced_byte() -> Result<()> {
     lose_power("power", None)
 }
 
-/// What the test above proves, it proves only if a build that does not sync fails it.
+/// Shows that the test above detects a build that does not sync.
 #[test]
 fn a_build_that_does_not_sync_fails_the_same_test() -> Result<()> {
     let result = lose_power("unsynced", Some(&variant("unsynced")));
@@ -62,7 +62,7 @@ fn a_build_that_does_not_sync_fails_the_same_test() -> Result<()> {
         .err()
         .context("a build that does not sync lost nothing")?;
     let why = format!("{error:#}");
-    // By what it lost: acknowledged writes, or what it must find on its disk; a mere timeout proves nothing.
+    // It must fail through lost writes or damaged files. A timeout proves nothing.
     ensure!(
         why.contains("not linearizable") || why.contains(DAMAGED),
         "failed for another reason: {why}"

@@ -1,4 +1,4 @@
-//! Scaling, and members whose disks fail.
+//! Tests scaling, volume expansion and the replacement of members with failed disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileExt;
@@ -32,7 +32,7 @@ fn identities(cluster: &Cluster) -> Result<BTreeMap<String, String>> {
         .collect()
 }
 
-/// The StatefulSet is made anew around processes that notice nothing.
+/// Expands the volumes. The StatefulSet is recreated without restarting the members.
 fn grow(cluster: &mut Cluster, size: &'static str) -> Result<()> {
     let set = |cluster: &Cluster| {
         cluster
@@ -100,7 +100,7 @@ fn volume(cluster: &Cluster, member: &str) -> Result<PathBuf> {
         .context("the member's volume")
 }
 
-/// One bit of what it wrote first.
+/// Flips one bit near the start of the first log segment.
 fn flip_a_bit(volume: &Path) -> Result<()> {
     let log = std::fs::read_dir(volume.join("log"))?.filter_map(Result::ok);
     let segments = log.map(|entry| entry.path());
@@ -115,8 +115,8 @@ fn flip_a_bit(volume: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Kills a follower, whose disk fails in some way, and waits until its pod votes under another identity. The old one,
-/// and the name.
+/// Kills a follower, damages its disk, and waits until its pod is a voter with a new identity. Returns the old identity and
+/// the pod's name.
 fn fail_a_disk(
     cluster: &mut Cluster,
     fault: &str,
@@ -156,7 +156,7 @@ fn a_member_whose_disk_fails_returns_as_another() -> Result<()> {
         },
     )?;
     let flip = |folder: &Path, pid: i32| {
-        // Held, since whoever supervises it starts it again at once.
+        // Pause it first, because the supervisor restarts a killed process at once.
         signal(pid, Signal::STOP)?;
         flip_a_bit(folder)?;
         signal(pid, Signal::KILL)

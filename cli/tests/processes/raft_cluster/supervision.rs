@@ -1,4 +1,4 @@
-//! `quorate up` itself killed, and started where one was before; groups side by side.
+//! Tests killing and restarting `quorate up`, and running several groups side by side.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, TcpListener};
@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use super::cluster::{Cluster, DEADLINE, KIND, Spec, manifest};
 use crate::turn::quorate;
 
-/// Of the listeners that every member has.
+/// One of the ports that every member binds.
 const PEER_PORT: u16 = 7071;
 
 #[test]
@@ -38,7 +38,7 @@ fn members_outlive_a_killed_up_and_are_adopted() -> Result<()> {
     cluster.finish()
 }
 
-/// What a `quorate up` says that ends by itself, as it must.
+/// The standard error of a `quorate up` that must fail to start.
 fn refused(quorate: &Path, cluster: &Cluster) -> Result<String> {
     let output = Command::new(quorate)
         .arg("up")
@@ -70,7 +70,7 @@ fn an_up_that_finds_a_ready_resource_believes_only_what_it_sees() -> Result<()> 
         ensure!(said.contains(&port) && said.contains(&address), "{said}");
         drop(taken);
 
-        // A copy of `quorate` in a folder of its own has no members beside it.
+        // A copy of `quorate` in its own folder has no member binaries next to it.
         let alone = cluster.state().with_file_name("quorate");
         std::fs::copy(quorate(), &alone)?;
         let said = refused(&alone, cluster)?;
@@ -84,7 +84,7 @@ fn an_up_that_finds_a_ready_resource_believes_only_what_it_sees() -> Result<()> 
     cluster.finish()
 }
 
-/// Writes the group's own name through its first member, and reads it from all of them.
+/// Writes `mark` through the group's first member, and reads it from all members. Returns their addresses.
 fn has_its_own_data(up: &Up, name: &str, mark: &str) -> Result<BTreeSet<IpAddr>> {
     let endpoints = up.endpoints(KIND, name)?;
     let curl = |arguments: &[&str]| -> Result<String> {
@@ -122,7 +122,7 @@ fn groups_do_not_collide_in_one_up_nor_in_two() -> Result<()> {
         let path = file.to_str().context("a path in UTF-8")?;
         std::fs::write(&file, manifest("beside", &Spec::default()))?;
         cluster.up.run(&["apply", "-f", path])?;
-        // The same name in a folder of its own.
+        // The same name in another state folder.
         std::fs::write(&file, manifest("side", &Spec::default()))?;
         let elsewhere = cluster.state().with_file_name("elsewhere");
         let other = Up::start(&quorate(), &elsewhere, &["-f", path])?;

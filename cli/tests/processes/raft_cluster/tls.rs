@@ -1,4 +1,4 @@
-//! Certificates from a Secret: members trust one another, clients verify, a renewal needs no restart.
+//! Tests certificates from a Secret: members trust each other, clients verify them, and renewal needs no restart.
 
 use std::process::Command;
 
@@ -33,7 +33,7 @@ impl Secured {
         self.up.get(KIND, "secure")
     }
 
-    /// What `up` tells people to try, run as it is; answers what the last curl printed.
+    /// Runs the commands that `up` suggested, and returns what the last curl printed.
     fn try_what_is_told(&self) -> Result<String> {
         let said = std::fs::read_to_string(self.up.log())?;
         let told = said
@@ -59,7 +59,7 @@ impl Secured {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// The certificate that a member shows.
+    /// The certificate that a member presents.
     fn shown(&self, address: &str) -> Result<String> {
         let output = Command::new("curl")
             .args(["-sS", "-k", "-w", "%{certs}", "-o", "/dev/null", address])
@@ -86,7 +86,7 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
     ensure!(secured.resource()?["status"]["insecure"] == false);
     // A leader may change at any time on a busy machine.
     let wait_told = || {
-        secured.up.wait("what is told works", DEADLINE, || {
+        secured.up.wait("the suggested commands work", DEADLINE, || {
             let told = secured.try_what_is_told()?;
             ensure!(told == "hello", "{told:?}");
             Ok(true)
@@ -107,7 +107,7 @@ fn a_group_with_certificates_serves_and_renews_them() -> Result<()> {
         })?;
     wait_told()?;
 
-    // What would fail the next start: the members go on with what they have, and the resource says so.
+    // With a Secret that would fail the next start, the members keep their certificates and the resource is Degraded.
     let says = |words: &str| {
         secured.up.wait(words, DEADLINE, || {
             let resource = secured.resource()?;

@@ -1,4 +1,4 @@
-//! A rolling upgrade, and a broken one.
+//! Tests a rolling upgrade, and a broken one that is reverted.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::cluster::{Cluster, DEADLINE, KIND, Spec, variant};
 const UPGRADED: Duration = Duration::from_secs(180);
 const NEXT: &str = "quorate.local/raft-cluster:next";
 const BROKEN: &str = "quorate.local/raft-cluster:broken";
-/// So often a broken build ends before it is clear that it does not spread.
+/// The restarts of a broken build to wait for before checking that it did not spread.
 const CRASHES: i64 = 3;
 
 fn versions(cluster: &Cluster) -> Result<Vec<String>> {

@@ -1,4 +1,4 @@
-//! Programs that others wrote for Envoy's protocol and for gRPC: they find out by themselves what the member serves.
+//! Tests third-party gRPC and Envoy clients, which discover the service by themselves.
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
@@ -9,12 +9,12 @@ use crate::turn::turn;
 
 const GHZ: &str = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GRPCURL: &str = "github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4";
-/// Of the limiter that Envoy's makers wrote.
+/// The client of Envoy's reference rate limit service.
 const CLIENT: &str =
     "github.com/envoyproxy/ratelimit/src/client_cmd@v1.4.1-0.20260122083618-3fb702589d36";
 const REQUESTS: u64 = 5000;
 
-/// Compiles a program, unless it is there; its path.
+/// Builds a Go program unless it is cached, and returns its path.
 fn built(name: &str, source: &str) -> Result<String> {
     let build = format!(
         r#"set -e
@@ -42,7 +42,7 @@ fn clients_that_others_wrote_find_the_service_and_its_limits() -> Result<()> {
         .map(|it| it.contains("overall_code:OVER_LIMIT"));
     ensure!(refused == [false, false, true], "{answers:?}");
 
-    // They have no files: messages and methods come by reflection.
+    // grpcurl and ghz have no proto files, and use server reflection.
     let body = json!({ "domain": "shop", "descriptors": [{ "entries": [{ "key": "user", "value": "bob" }] }] });
     let method = "envoy.service.ratelimit.v3.RateLimitService.ShouldRateLimit";
     let grpcurl = built("grpcurl", GRPCURL)?;

@@ -1,4 +1,4 @@
-//! Users who have used up their limits ask on through faults: with `Deny` nothing more goes on.
+//! Tests that users who are over their limit stay denied through every fault when `onPartition` is `Deny`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use super::{DEADLINE, KIND, sh, start, written};
 use crate::turn::turn;
 
-/// Key, sharing and unit. All refuse while an owner is away, so that their bounds hold on a slow machine too.
+/// Key, sharing mode and unit. All deny while the owner is unreachable, so that their bounds hold on a slow machine too.
 const RULES: [(&str, &str, &str); 4] = [
     ("owned", "Owner", "Hour"),
     ("lent", "Lease", "Hour"),
@@ -64,17 +64,17 @@ impl Limiter {
         Ok(Self { load, up })
     }
 
-    /// One fault: `inject` returns when it is over.
+    /// Checks that one fault lets no extra request through. `inject` returns when the fault is over.
     fn suffer(&self, fault: &str, inject: impl FnOnce() -> Result<()> + Send) -> Result<()> {
         let mut more = More::default();
         self.load.window(fault, Expect::Service, || {
-            // Ready or not: not every client asks for that.
+            // Include unready members, because not every client checks readiness.
             let members = self.up.members()?;
             std::thread::scope(|scope| {
                 let injected = scope.spawn(inject);
                 let mut members = members.iter().cycle();
                 self.up.wait("the fault is over", 5 * DEADLINE, || {
-                    // Who does not answer has let nobody through.
+                    // A member that does not respond has allowed nothing.
                     let _ = more.ask(members.next().context("a member")?, 1);
                     Ok(injected.is_finished())
                 })?;
@@ -84,7 +84,7 @@ impl Limiter {
         })?;
         let more = more.0.map(|users| users.into_iter().max().unwrap_or(0));
         let holds = more.iter().all(|more| *more == 0);
-        ensure!(holds, "{fault}: {more:?} more went on by {RULES:?}");
+        ensure!(holds, "{fault}: {more:?} extra requests were allowed under {RULES:?}");
         Ok(())
     }
 
@@ -93,7 +93,7 @@ impl Limiter {
     }
 }
 
-/// What went on, by rule and user.
+/// The allowed requests, by rule and user.
 #[derive(Default)]
 struct More([Vec<usize>; RULES.len()]);
 
@@ -107,7 +107,7 @@ impl More {
         Ok(())
     }
 
-    /// Until everybody is refused by a counter, and not for want of its owner.
+    /// Sends requests until every user is denied by a counter, and not because its owner is unreachable.
     fn use_up(&mut self, up: &Up) -> Result<()> {
         up.wait_ready(KIND, "demo", DEADLINE)?;
         up.wait("all decide together, and refuse", DEADLINE, || {
@@ -135,7 +135,7 @@ fn wait_replaced(up: &Up, old: &[Member]) -> Result<()> {
     })
 }
 
-/// As the kubelet asks.
+/// The readiness probe, as the kubelet sends it.
 fn is_ready(member: &Member) -> bool {
     sh(&format!("curl -fsS http://{}:7073/readyz", member.address)).is_ok()
 }
@@ -155,7 +155,7 @@ fn volume(member: &Member) -> PathBuf {
     format!("default/data-{}", member.name).into()
 }
 
-/// Until each has written its counters anew.
+/// Waits until each member has rewritten its counters file.
 fn wait_written(up: &Up, disk: &CrashFs) -> Result<()> {
     let find = format!(
         "find {} -ignore_readdir_race -name counters",
@@ -226,7 +226,7 @@ fn members_that_come_and_go_as_planned_give_no_second_budget() -> Result<()> {
     let (_turn, folder) = (turn(), tempfile::tempdir()?);
     let limiter = Limiter::start(&folder, 1)?;
     let (up, mut spec) = (&limiter.up, strict());
-    // Two without a vote come, and go at the same moment.
+    // Add and then remove four members, of which two are non-voters that join and leave together.
     for replicas in [7, 3] {
         spec["replicas"] = replicas.into();
         limiter.suffer(&format!("{replicas} members"), || {
@@ -264,8 +264,8 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
         Ok(ready.is_some_and(|it| it.0 == "False")
             && resource["status"]["members"][1]["ready"] == false)
     })?;
-    ensure!(is_ready(&members[1]), "a Service would have nobody to ask");
-    // Another process has never seen the ring.
+    ensure!(is_ready(&members[1]), "the Service would have no endpoints");
+    // The restarted process has never seen the ring.
     signal(members[0].pid, Signal::KILL)?;
     let mut share = Vec::new();
     up.wait("it answers again", DEADLINE, || {
@@ -289,7 +289,7 @@ fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
     nothing_is_in_doubt(&up)?;
     let last = members.last().context("a member")?;
     let decides = |asked: &Member| -> Result<bool> {
-        // Of 120 users it has none once in a hundred million times.
+        // The chance that it owns none of the 120 users is one in a hundred million.
         let keys = ["owned", "lent", "daily"].map(|key| owners(key, &url(asked)));
         let owners = keys.into_iter().collect::<Result<Vec<_>>>()?;
         Ok(owners.iter().flatten().any(|it| it.name == last.name))
@@ -301,7 +301,7 @@ fn members_without_a_vote_have_their_part_and_are_missed() -> Result<()> {
     let missed = up.wait("others have them", DEADLINE, || Ok(!decides(&members[5])?));
     missed.and(signal(last.pid, Signal::CONT))?;
     up.wait("it has them again", DEADLINE, || decides(&members[0]))?;
-    // Whoever leads is among the voters, and all of them are replaced.
+    // The leader is one of the voters, and the upgrade replaces all of them.
     spec["logging"] = json!({ "format": "Json" });
     up.run(&["apply", "-f", &written(folder.path(), &spec)?])?;
     wait_replaced(&up, &members)?;

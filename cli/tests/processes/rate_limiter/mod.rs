@@ -1,4 +1,4 @@
-//! A RateLimiter: what `up` tells people to try works as it is told, and Redis' own programs find it.
+//! RateLimiter tests on real processes: the fixture, the commands that `up` suggests, and Redis's own tools.
 
 mod clients;
 mod envoy;
@@ -21,7 +21,7 @@ const KIND: &str = "ratelimiters";
 const DEADLINE: Duration = Duration::from_secs(60);
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/rate-limiter.yaml");
 
-/// What a person would see who pastes it.
+/// Runs a shell command, and returns its standard output.
 fn sh(line: &str) -> Result<String> {
     let output = Command::new("sh").args(["-c", line]).output()?;
     let said = String::from_utf8_lossy(&output.stderr);
@@ -29,7 +29,7 @@ fn sh(line: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Writes a resource with this spec, for commands to read.
+/// Writes a manifest with this spec, and returns its path.
 fn written(folder: &Path, spec: &Value) -> Result<String> {
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter",
@@ -51,7 +51,7 @@ fn remaining(endpoint: &str, key: &str, value: &str) -> Result<Option<u64>> {
         .filter(|_| rule["onPartition"].is_null()))
 }
 
-/// A limiter with this spec, which serves.
+/// Starts a RateLimiter with this spec, and waits until it is Ready.
 fn start(folder: &Path, spec: &Value) -> Result<Up> {
     let file = written(folder, spec)?;
     let up = Up::start(&quorate(), &folder.join("state"), &["-f", &file])?;
@@ -65,11 +65,11 @@ fn the_example_limits_who_asks_by_http_and_as_a_redis() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let mut up = Up::start(&quorate(), &folder.path().join("state"), &["-f", EXAMPLE])?;
     up.wait_ready(KIND, "demo", DEADLINE)?;
-    up.wait("what is told works", DEADLINE, || {
+    up.wait("the suggested commands work", DEADLINE, || {
         let said = std::fs::read_to_string(up.log())?;
         let mut lines = said.lines().map(str::trim);
         let told = lines.find(|line| line.starts_with("curl -i "));
-        let answer = sh(told.context("nothing is told yet")?)?;
+        let answer = sh(told.context("no command is suggested yet")?)?;
         Ok(answer.contains("ratelimit-policy: \"per-address\";q=100;w=1"))
     })?;
     let endpoint = up.endpoints(KIND, "demo")?.remove(0);

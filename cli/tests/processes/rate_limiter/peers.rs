@@ -1,4 +1,4 @@
-//! Members that keep one limit, asked in turn, and one of them killed.
+//! Tests three members that enforce one limit while they are stopped, killed and restarted.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{DEADLINE, KIND, sh, written};
 use crate::turn::turn;
 
-/// A rule more, taken in by members that run on; the other has counted on.
+/// Adds a rule without restarting the members, and checks that the existing rule keeps its counts.
 fn rules_change(up: &Up, file: &str, endpoints: &[String]) -> Result<()> {
     let pids = || -> Result<Vec<_>> { Ok(up.members()?.iter().map(|it| it.pid).collect()) };
     let before = pids()?;
@@ -55,7 +55,7 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     let endpoints = up.endpoints(KIND, "demo")?;
     ensure!(endpoints.len() == 3, "{endpoints:?}");
     let first = allowed(&endpoints, LIMIT / 2)?;
-    // On a machine that stands still now and then an owner may seem to be away for a moment.
+    // On a machine that stalls, an owner may briefly seem unreachable.
     let bound = LIMIT..=LIMIT + SHARES;
     ensure!(
         first.iter().all(|allowed| bound.contains(allowed)),
@@ -67,7 +67,7 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     add_rule(&mut spec, closed)?;
     rules_change(&up, &written(folder.path(), &spec)?, &endpoints)?;
 
-    // Who is told to stop hands over what it counted, and has it back as another process.
+    // A terminated member hands its counters over, and gets them back after its restart.
     let told = up.members()?.remove(0);
     signal(told.pid, Signal::TERM)?;
     let mut more = vec![0; first.len()];
@@ -93,8 +93,7 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     );
     let killed = up.members()?.remove(0);
     signal(killed.pid, Signal::KILL)?;
-    // Who it was that kept a limit is gone with what he counted: each user gets the shares that the others let through
-    // meanwhile, and that of who takes over.
+    // A killed owner loses its counts. Each user gets the shares that the others allow meanwhile, plus that of the new owner.
     let mut since = vec![0; first.len()];
     up.wait(
         "the limits of the one that was killed are kept again",
@@ -110,7 +109,7 @@ fn three_members_keep_one_limit_and_take_over_from_one_that_is_killed() -> Resul
     println!("let through after one of three was killed, by user: {since:?}");
     ensure!(since.iter().all(|since| *since <= LIMIT), "{since:?}");
 
-    // What counts for longer than an hour is there again when everything was gone.
+    // Counters with a window longer than an hour survive a restart of all members.
     up.wait("all are ready again", DEADLINE, || {
         Ok(up.get(KIND, "demo")?["status"]["readyReplicas"] == 3)
     })?;

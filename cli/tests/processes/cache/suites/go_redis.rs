@@ -1,4 +1,4 @@
-//! The tests of go-redis.
+//! Runs the test suite of go-redis.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::turn::turn;
 
 const MODULE: &str = "github.com/redis/go-redis/v9@v9.23.0";
 const KNOWN: &str = include_str!("go_redis.txt");
-/// What is of other kinds of values, or wants servers of its own, is in other groups.
+/// The other groups need unsupported data types or their own servers.
 const GROUPS: &str = "^go-redis (Commands (server|debugging|keys|scanning|strings|hashes|marshaling|json marshaling|SlowLog)\
                       |pipelining|pool|Tx|ScanIterator|races|Client|Conn)";
-/// It wants lists, and fails in goroutines that outlive it: now and then the next test is blamed.
+/// It needs lists, and fails in goroutines that outlive it, which sometimes fails the next test.
 const SKIPPED: &str = "races should BLPop";
 
 #[test]
@@ -32,7 +32,7 @@ fn go_redis_own_tests_pass_but_those_that_are_named() -> Result<()> {
 }
 
 fn told(folder: &Path, address: &str) -> Result<Told> {
-    // Only who says to have a cluster of Redis' makers may say where it is, and needs no sentinels beside it.
+    // The suite accepts an external address, and needs no sentinels, only in Redis Enterprise mode.
     let endpoints = json!({ "cache": { "endpoints": [format!("redis://{address}")] } });
     std::fs::write(folder.join("endpoints.json"), endpoints.to_string())?;
     let environment = [

@@ -1,4 +1,4 @@
-//! ioredis, whose package has no tests: by a script of ours.
+//! Tests ioredis with our own script, because its package ships no tests.
 
 use std::path::Path;
 

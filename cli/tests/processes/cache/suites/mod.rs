@@ -1,5 +1,5 @@
-//! The tests of Redis and of clients that others wrote, unmodified, on a member of ours, and on Redis itself: what fails there too
-//! tells nothing of ours. Of each suite a list beside it names what fails.
+//! Runs the unmodified test suites of Redis and its clients against a Cache and against Redis. A test that also fails on Redis
+//! says nothing about the Cache. A list next to each suite names its known failures.
 
 mod go_redis;
 mod ioredis;
@@ -13,14 +13,14 @@ use super::{Cache, EXAMPLE, KIND};
 use crate::known::{Told, judge_both};
 use original::Redis;
 
-/// How keys are served.
+/// The server topology.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Mode {
     Standalone,
     Cluster,
 }
 
-/// A cache of ours, and where it is, as `host:port`.
+/// Starts a Cache, and returns it with its `host:port`.
 fn ours(mode: Mode) -> Result<(Cache, String)> {
     let cache = match mode {
         Mode::Standalone => Cache::start(EXAMPLE, tempfile::tempdir()?)?,
@@ -30,7 +30,7 @@ fn ours(mode: Mode) -> Result<(Cache, String)> {
     Ok((cache, endpoint.replace("redis://", "")))
 }
 
-/// Runs a suite on both, and holds what fails against its list. `run` is told where the server is.
+/// Runs a suite on both servers, and compares the failures with its list. `run` receives the server's address.
 fn compare(suite: &str, list: &str, mode: Mode, run: impl Fn(&str) -> Result<Told>) -> Result<()> {
     let (cache, address) = ours(mode)?;
     let on_ours = run(&address)?;

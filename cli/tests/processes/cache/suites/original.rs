@@ -1,4 +1,4 @@
-//! Redis itself.
+//! Runs a real Redis as the reference server.
 
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
@@ -12,7 +12,7 @@ use super::super::DEADLINE;
 use super::Mode;
 use crate::shell::run;
 
-/// One, or a cluster of three. Stopped when dropped.
+/// One server, or a cluster of three. Stopped when dropped.
 pub struct Redis {
     processes: Vec<Child>,
     addresses: Vec<String>,
@@ -40,7 +40,7 @@ impl Redis {
         Ok(redis)
     }
 
-    /// Where the first one is.
+    /// The address of the first server.
     pub fn address(&self) -> &str {
         &self.addresses[0]
     }
@@ -49,10 +49,10 @@ impl Redis {
         let host = format!("127.0.78.{}", self.processes.len() + 1);
         let folder = self.folder.path().join(&host);
         std::fs::create_dir(&folder)?;
-        // By itself a node of a cluster takes the others to be where their connections come from: all at 127.0.0.1.
+        // Without an announced IP, a cluster node takes its peers' addresses from their connections, which are all 127.0.0.1.
         let options =
             format!("--bind {host} --cluster-announce-ip {host} --enable-debug-command yes");
-        // Debian's tools are the server too: it goes by its name.
+        // Debian's redis-check-rdb is also the server, selected by argv[0].
         let process = Command::new("redis-check-rdb")
             .arg0("redis-server")
             .args(options.split(' '))

@@ -1,4 +1,4 @@
-//! Redis' own tests, from Debian's source package, as they are run against a server that is there.
+//! Runs Redis's own test suite, from Debian's source package, in external server mode.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ use crate::turn::turn;
 
 const KNOWN: &str = include_str!("redis.txt");
 
-/// Without a change of what the machine's own apt knows.
+/// Uses private apt lists, so that the machine's apt state does not change.
 const FETCH: &str = "
 echo 'deb-src http://deb.debian.org/debian bookworm main' > sources.list
 mkdir -p lists/partial cache/archives/partial
@@ -21,7 +21,7 @@ eval $apt source --download-only redis
 tar xzf redis_*.orig.tar.gz --strip-components 1
 ";
 
-/// What needs Redis' DEBUG, or a Redis as a replica, is left out.
+/// Skips tests that need DEBUG, or a Redis as a replica.
 const TAGS: &str = "-needs:debug -needs:repl";
 
 #[test]
@@ -30,7 +30,7 @@ fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {
     let units = ["unit/protocol", "unit/quit", "unit/type/incr"];
     let (_cache, address) = ours(Mode::Standalone)?;
     let told = told(&source()?, &units, "-slow", &address)?;
-    // Each ends with the file that it is in.
+    // Each test name ends with its file name.
     let of_units = |name: &&str| {
         let mut units = units.iter();
         units.any(|unit| name.ends_with(&format!("/{unit}.tcl")))
@@ -63,7 +63,7 @@ fn told(folder: &Path, units: &[&str], tags: &str, address: &str) -> Result<Told
         .iter()
         .map(|unit| format!(" --single {unit}"))
         .collect();
-    // An error ends the test that it is in, and not the run.
+    // With --durable, an error fails only its test and not the run.
     let command = format!(
         "tclsh tests/test_helper.tcl --host {host} --port {port}{single} --tags '{TAGS} {tags}' --ignore-encoding \
          --ignore-digest --durable | sed 's/\\x1b\\[[0-9;]*m//g'"

@@ -1,4 +1,4 @@
-//! The tests of redis-py.
+//! Runs the test suite of redis-py.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::turn::turn;
 
 const PACKAGE: &str = "redis==8.1.0";
 const KNOWN: &str = include_str!("redis_py.txt");
-/// Those that speak to a server of their own, or of what is no part of a cache, are in other files.
+/// The other files need their own servers, or features that a cache does not have.
 const FILES: &str = "tests/test_commands.py tests/test_connection_pool.py tests/test_encoding.py \
                      tests/test_lock.py tests/test_pipeline.py";
 const PYTHON: &str = "python/bin/python -m";

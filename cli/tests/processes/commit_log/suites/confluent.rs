@@ -1,4 +1,4 @@
-//! confluent-kafka, whose own tests are not published with it, in a script of ours.
+//! Tests confluent-kafka with our own script, because its package ships no tests.
 
 use anyhow::Result;
 

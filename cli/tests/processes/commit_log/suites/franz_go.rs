@@ -1,4 +1,4 @@
-//! franz-go's. Those that wait for newer protocols of groups skip themselves on ours.
+//! Runs the test suite of franz-go. Tests that need newer group protocols skip themselves.
 
 use anyhow::Result;
 
@@ -17,7 +17,7 @@ fn franz_gos_own_tests_pass_but_those_that_are_named() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let package = go_module(folder.path(), MODULE)?.join("pkg/kgo");
     run(&package, "go test -c -o kgo.test .", &[])?;
-    // One that waits for ever would take all others with it.
+    // Known failures run separately, because one that hangs would time out the whole run.
     let apart = Vec::from_iter(known(KNOWN, On::Ours)?);
     compare("commit log: franz-go's tests", KNOWN, |address| {
         let environment = [

@@ -1,4 +1,4 @@
-//! Kafka's own programs, as Maven has them, on three brokers of which one is killed meanwhile.
+//! Runs Kafka's Java tools, from Maven, against three brokers while one is killed.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +57,7 @@ fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result
     let values: String = values.map(|(_, value)| format!("{value}\n")).collect();
     ensure!(values == numbers(0..100), "{read}");
 
-    // It tries nothing again unless it is told to.
+    // VerifiableProducer does not retry by default.
     let patient = "retries=2147483647\nenable.idempotence=true\n";
     std::fs::write(folder.join("patient"), patient)?;
     let options = format!("--topic {TOPIC} --max-messages {RECORDS}");
@@ -93,12 +93,12 @@ fn kafkas_own_clients_read_what_they_wrote_while_a_leader_was_killed() -> Result
         "written or read, and not both: {differ:?}"
     );
     println!(
-        "commit log: Kafka's own consumer has read all {RECORDS} records where its producer heard that they are"
+        "commit log: the Java consumer read all {RECORDS} records at their acknowledged offsets"
     );
     Ok(())
 }
 
-/// The records of the events that have this name.
+/// The records in the events with this name.
 fn told(said: &str, name: &str) -> BTreeSet<Record> {
     let events = said
         .lines()

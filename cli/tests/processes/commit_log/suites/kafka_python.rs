@@ -1,4 +1,4 @@
-//! kafka-python's, out of its source distribution.
+//! Runs the test suite of kafka-python, from its source distribution.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use crate::shell::{kept, run};
 use crate::turn::turn;
 
 const KNOWN: &str = include_str!("kafka_python.txt");
-/// What the client takes ours for. Told of an older Kafka, it speaks that one's versions unasked.
+/// The Kafka version that the client assumes. Given an older one, it uses that one's API versions without negotiating.
 const LOOKS_LIKE: &str = "3.0.0";
 
-/// Its fixtures want a file for services that run already, which is missing in what is published. Without `__init__.py` Python's own
-/// package `test` wins.
+/// The fixtures need `test/service.py`, which the distribution lacks. Without `__init__.py`, Python's own `test` package
+/// shadows the suite.
 const GET: &str = "
 python3 -m venv python
 python/bin/pip install -q pytest pytest-timeout py

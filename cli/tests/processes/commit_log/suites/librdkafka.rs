@@ -1,6 +1,5 @@
-//! librdkafka's own tests, unmodified, out of the crate that has its sources: those that want a broker. Each number runs by itself on
-//! one of several brokers, and nobody else is there meanwhile: so it is known which spoke to a broker of ours, and not only to one
-//! that librdkafka plays itself.
+//! Runs librdkafka's unmodified broker tests, from the rdkafka-sys crate. Each test number has one of several brokers to itself.
+//! The broker's request counter then shows whether the test used it, or only librdkafka's mock cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,7 +17,7 @@ use crate::shell::{kept, run};
 use crate::turn::{quorate, turn};
 
 const TESTS: &str = include_str!("librdkafka.txt");
-/// So many are run at a time: they wait most of the time.
+/// One broker per concurrent test. The tests mostly wait.
 const BROKERS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
 /// Without rapidjson the tests of statistics are left out.
@@ -74,7 +73,7 @@ fn all(source: &Path, folder: &Path, addresses: &[String], on: On) -> Result<Tol
     let names = reasons(TESTS)?.into_iter().flat_map(|(_, names)| names);
     let names: BTreeSet<_> = names.collect();
     let mut passed = passing(source, folder, addresses, on, &names)?;
-    // On a busy machine some wait in vain: they have another try, each alone.
+    // Some time out on a busy machine, so they are retried one at a time.
     let late = &(&names - &passed) - &known(TESTS, on)?;
     passed.extend(passing(source, folder, &addresses[..1], on, &late)?);
     let failed = names.difference(&passed).map(|name| (*name).to_owned());
@@ -121,7 +120,7 @@ fn passing<'n>(
     Ok(passed.into_inner().unwrap())
 }
 
-/// What was told of the tests of a number; nothing if none of them spoke to a broker that is ours, or they were killed.
+/// The report of one test number. Null if the tests were killed or never contacted our broker.
 fn one(source: &Path, folder: &Path, address: &str, on: On, number: &str) -> Result<Value> {
     let (own, report) = (folder.join(number), "report.json");
     std::fs::create_dir_all(&own)?;
@@ -150,7 +149,7 @@ fn one(source: &Path, folder: &Path, address: &str, on: On, number: &str) -> Res
     Ok(serde_json::from_slice(&report).unwrap_or_default())
 }
 
-/// How many requests a broker has had.
+/// A broker's request counters.
 fn requests(address: &str) -> Result<String> {
     let host = address.strip_suffix(":9092").context("Kafka's port")?;
     let metrics = format!("curl -sS http://{host}:7073/metrics");

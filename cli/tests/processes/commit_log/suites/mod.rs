@@ -1,5 +1,5 @@
-//! The tests of clients that others wrote, unmodified, on a broker of ours, and on Kafka itself: what fails there too tells nothing of
-//! ours. Of each suite a list beside it names what fails.
+//! Runs the unmodified test suites of Kafka clients against a CommitLog and against Kafka. A test that also fails on Kafka says
+//! nothing about the CommitLog. A list next to each suite names its known failures.
 
 mod confluent;
 mod franz_go;
@@ -14,7 +14,7 @@ use rustix::process::Signal;
 use super::{DEADLINE, EXAMPLE, Log};
 use crate::known::{Told, judge_both};
 
-/// Runs a suite on both, and holds what fails against its list. `run` is told where the broker is.
+/// Runs a suite on both servers, and compares the failures with its list. `run` receives the broker's address.
 fn compare(suite: &str, list: &str, run: impl Fn(&str) -> Result<Told>) -> Result<()> {
     let mut log = Log::start(EXAMPLE, tempfile::tempdir()?)?;
     let on_ours = run(&log.addresses()?)?;
