@@ -1,4 +1,4 @@
-//! What an API server does to an object before it keeps it: recognize, complete, check.
+//! Admission, as in an API server: resolves an object's type, applies defaults and validates it.
 
 use std::collections::BTreeMap;
 
@@ -16,22 +16,22 @@ use crate::ownership::{merge_patch, merged};
 use crate::resources::{ResourceType, Sorts, Writers};
 use crate::store::{ObjectKey, StoreError};
 
-/// What became of an applied object.
+/// The result of an apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// It is new.
+    /// The object was created.
     Created,
-    /// It is different.
+    /// The object was changed.
     Configured,
-    /// It is as it was.
+    /// The object already matched.
     Unchanged,
 }
 
 impl Sorts {
-    /// Finds the sort of a document that people wrote, or says which there are.
+    /// Finds the resource type of a user's document.
     ///
     /// # Errors
-    /// When they can write no such objects.
+    /// If users cannot write that type. The error lists the types that they can.
     pub fn writable(&self, document: &Value) -> Result<&ResourceType, StoreError> {
         let is_writable = |resource: &&ResourceType| resource.writers == Writers::People;
         let known = || {
@@ -44,7 +44,7 @@ impl Sorts {
         found.ok_or_else(|| {
             let (version, kind) = (&document["apiVersion"], &document["kind"]);
             StoreError::Invalid(format!(
-                "apiVersion {version}, kind {kind}: this host takes {}",
+                "apiVersion {version}, kind {kind}: this host accepts {}",
                 known()
             ))
         })
@@ -59,11 +59,10 @@ pub(crate) struct Outcome {
     pub difference: Difference,
 }
 
-/// So often is an object read again that changed under our hands.
+/// How often a write is retried after a conflict.
 const TRIES: usize = 10;
 
-/// Keeps the document as it is now wanted: makes the object, or changes what the document states, and takes out what it
-/// stated when it was last applied and does not state now.
+/// Creates the object or merges the document into it. Fields that the previous apply set and this one omits are removed.
 ///
 /// # Errors
 /// When it is not valid, or a uid or resourceVersion in it is not that of the object.
@@ -103,7 +102,7 @@ pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError
     })
 }
 
-/// The document as it would be kept, on what there is of it.
+/// The admitted result of merging the document into the existing object, if any.
 ///
 /// # Errors
 /// When it is not valid.
@@ -123,8 +122,7 @@ pub(crate) fn wanted(
     admit(resource, &merged(&document, old), old)
 }
 
-/// A change of an object as it was read. Its status may be written meanwhile: who means any version of it is not to hear
-/// of that, and the change is made on what it is now.
+/// Runs a read-modify-write. With `any_version` it retries on conflicts, which concurrent status writes cause.
 fn settle<T>(
     any_version: bool,
     mut change: impl FnMut() -> Result<T, StoreError>,
@@ -138,10 +136,10 @@ fn settle<T>(
     change()
 }
 
-/// Sets how many members a resource wants.
+/// Sets a resource's replica count, like the `scale` subresource.
 ///
 /// # Errors
-/// When it has no such number, or the number is not valid.
+/// If the resource cannot be scaled or the count is invalid.
 pub fn scale(
     node: &Node,
     resource: &ResourceType,
@@ -224,7 +222,7 @@ fn admit(
                 return Err(StoreError::Invalid(cause.to_owned()));
             }
             resource.fill_defaults(&mut object);
-            // Only an object that is kept has a uid; the checks want one.
+            // Validation needs a uid, which only a stored object has.
             let mut candidate = object.clone();
             candidate["metadata"]["uid"] =
                 old.map_or_else(|| json!("new"), |old| old["metadata"]["uid"].clone());
@@ -255,7 +253,7 @@ fn admit(
     Ok(object)
 }
 
-/// What this host could not make of a resource is said before the resource is kept.
+/// Rejects a resource whose objects this host could not run, before it is stored.
 fn runs_here(desired: &dyn AnyDesired) -> Result<(), StoreError> {
     for object in desired.build(&Stage::default()) {
         let what = format!("{} {}", object.kind(), object.name());
@@ -268,7 +266,7 @@ fn runs_here(desired: &dyn AnyDesired) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// A Secret's `stringData` is a convenience of writing: it is kept as `data`.
+/// Converts a Secret's write-only `stringData` to `data`.
 fn encode_string_data(object: &mut Value) -> Result<(), StoreError> {
     let Some(plain) = object
         .as_object_mut()

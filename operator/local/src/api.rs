@@ -1,6 +1,6 @@
-//! The control socket: the paths, bodies and errors of a Kubernetes API server, as far as this host has them.
+//! The control socket's server: a subset of the Kubernetes API, with the same paths, bodies and errors.
 //!
-//! Whoever can open the socket may do everything: it lies in a folder of mode 0700.
+//! There is no authorization. Access is restricted by the socket's directory, which has mode 0700.
 
 use std::sync::Arc;
 
@@ -23,10 +23,10 @@ use crate::node::Node;
 use crate::resources::{ResourceType, Writers};
 use crate::store::{ObjectKey, StoreError};
 
-/// More than an object may have, so that a larger one is refused in our words.
+/// Above the object size limit, so that an oversized object gets a specific error.
 const MAX_BODY_BYTES: usize = 8 << 20;
 
-/// The type of a patch that names only what changes.
+/// The content type of a JSON merge patch.
 pub(crate) const MERGE: &str = "application/merge-patch+json";
 
 /// Where `quorate up` reports its version, as an API server does.
@@ -39,16 +39,16 @@ pub(crate) async fn serve(listener: UnixListener, node: Arc<Node>) {
         .layer(axum::extract::DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(from_fn_with_state(Arc::clone(&node), warn))
         .with_state(node);
-    // It ends only by being dropped: accepting from a socket of our own does not fail for good.
+    // It ends only when dropped: accept errors on our own socket are transient.
     let _ = axum::serve(listener, router).await;
 }
 
-/// As an API server does, with a header that the command shows as a warning.
+/// Adds a `Warning` header while the store cannot write to disk. The CLI prints it.
 async fn warn(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     if let Some(trouble) = node.store.trouble() {
         let text = format!(
-            "299 - \"what is shown may be old: {}\"",
+            "299 - \"the data shown may be stale: {}\"",
             trouble.escape_default()
         );
         if let Ok(value) = HeaderValue::try_from(text) {
@@ -58,7 +58,7 @@ async fn warn(State(node): State<Arc<Node>>, request: Request, next: Next) -> Re
     response
 }
 
-/// What a path names.
+/// A parsed request path.
 #[derive(Debug, PartialEq, Eq)]
 struct Target {
     plural: String,
@@ -120,7 +120,7 @@ async fn answer(
         (method, _) => refuse(
             StatusCode::METHOD_NOT_ALLOWED,
             "MethodNotAllowed",
-            format!("{method}: this host knows GET, PATCH (apply) and DELETE"),
+            format!("{method}: this host supports GET, PATCH (apply) and DELETE"),
         ),
     }
 }
@@ -172,11 +172,11 @@ fn read(node: &Node, resource: &ResourceType, target: &Target) -> Response {
     }
 }
 
-/// `PATCH` of an object is an apply of the whole document; of its part `scale`, of `spec.replicas`.
+/// `PATCH` applies a whole document, or sets `spec.replicas` on the `scale` subresource.
 fn change(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> Response {
     let changed = key(target).and_then(|key| {
         let document: Value = serde_json::from_slice(body)
-            .map_err(|error| StoreError::Invalid(format!("the body is no JSON: {error}")))?;
+            .map_err(|error| StoreError::Invalid(format!("the body is not valid JSON: {error}")))?;
         match target.part.as_deref() {
             None if ObjectKey::of(&resource.plural, &document)? == key => {
                 let Outcome {
@@ -197,7 +197,7 @@ fn change(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) ->
                     .map(|object| (Applied::Configured, object))
             }
             Some(part) => Err(StoreError::Invalid(format!(
-                "an object of this host has no part `{part}`"
+                "this host has no subresource `{part}`"
             ))),
         }
     });
@@ -208,12 +208,12 @@ fn change(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) ->
     }
 }
 
-/// What an apply of the document would come to; nothing is changed.
+/// Predicts the effect of applying the document, without changing anything.
 async fn forecast(node: &Arc<Node>, body: &[u8]) -> Response {
     let document: Value = match serde_json::from_slice(body) {
         Ok(document) => document,
         Err(error) => {
-            let words = format!("the body is no JSON: {error}");
+            let words = format!("the body is not valid JSON: {error}");
             return refusal(&StoreError::Invalid(words));
         }
     };
@@ -226,7 +226,7 @@ async fn forecast(node: &Arc<Node>, body: &[u8]) -> Response {
 fn is_own(resource: &ResourceType) -> Option<Response> {
     let words = || {
         format!(
-            "a {} is the host's own; change or delete the resource that it belongs to",
+            "a {} is managed by the host; change or delete the resource that owns it",
             resource.kind
         )
     };
@@ -246,7 +246,7 @@ fn merge(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) -> 
     }
     let merged = key(target).and_then(|key| {
         let changes: Value = serde_json::from_slice(body)
-            .map_err(|error| StoreError::Invalid(format!("the body is no JSON: {error}")))?;
+            .map_err(|error| StoreError::Invalid(format!("the body is not valid JSON: {error}")))?;
         let annotations = changes["metadata"]["annotations"].as_object();
         if changes != json!({ "metadata": { "annotations": annotations } })
             && changes != json!({ "spec": changes["spec"] })
@@ -281,7 +281,7 @@ fn delete(node: &Node, resource: &ResourceType, target: &Target, body: &[u8]) ->
 
 fn log(node: &Node, key: &ObjectKey, parameters: &Parameters) -> Response {
     let files = node.pod_files(key);
-    // The log of a pod that is gone may be just what one wants to read.
+    // The log of a deleted pod stays readable.
     if !files.log().exists() {
         return refusal(&StoreError::NotFound(key.clone()));
     }

@@ -1,13 +1,13 @@
-//! When a process that ended is started again.
+//! Restart backoff for crashed processes.
 
 use std::time::Duration;
 
-/// Whoever lived this long did not fail at its start.
+/// A process that ran this long resets the backoff.
 const LONG_ENOUGH: Duration = Duration::from_secs(5);
 const FIRST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(30);
 
-/// The delays between starts: none after a life of 5 s, else doubling from 0.5 s to 30 s.
+/// Restart delays: none after a run of 5 s, otherwise doubling from 0.5 s to 30 s.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Backoff {
     failures: u32,

@@ -1,8 +1,7 @@
-//! What a pod's spec means here: a program, its environment, folders, ports and probes.
+//! Translates a pod spec into a local process: program, environment, directories, ports and probes.
 //!
-//! There is no mount namespace: a claim is a folder somewhere else than its `mountPath`. So where arguments and
-//! environment hold a path into a mount it is rewritten to where the folder really is. (Files are not: builders put no
-//! path into a ConfigMap.)
+//! There is no mount namespace, so a volume is not at its `mountPath`. Mount paths in arguments and environment variables are
+//! rewritten to the real directories. File contents are not rewritten: the builders put no paths into ConfigMaps.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
@@ -16,7 +15,7 @@ use crate::probe::ProbeSpec;
 use crate::state_dir::{StateDir, make_dir};
 use crate::store::Store;
 
-/// What a member finds in its environment besides what its pod's spec says.
+/// Environment variables that a member inherits from `up`.
 const INHERITED: [&str; 4] = ["PATH", "LANG", "TZ", "RUST_BACKTRACE"];
 
 /// Everything needed to run a pod's one container.
@@ -46,7 +45,7 @@ pub(crate) fn address(pod: &Pod) -> Option<Ipv4Addr> {
     pod.status.as_ref()?.pod_ip.as_deref()?.parse().ok()
 }
 
-/// Reads a pod's spec, and lays out the files that it mounts.
+/// Reads a pod's spec and writes the files that it mounts.
 pub(crate) fn lay_out(
     pod: &Pod,
     program: PathBuf,
@@ -61,7 +60,7 @@ pub(crate) fn lay_out(
         .ok_or_else(|| wrong("the pod has no spec"))?;
     let [container] = spec.containers.as_slice() else {
         anyhow::bail!(
-            "this host runs one container per pod, and the pod has {}; take the others out of podOverrides",
+            "this host runs one container per pod, and the pod has {}; remove the others from podOverrides",
             spec.containers.len()
         );
     };
@@ -71,7 +70,7 @@ pub(crate) fn lay_out(
         .iter()
         .filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?)))
         .collect();
-    // The resolver of this host: an address per name, read again by the member when it changes.
+    // Replaces DNS: a hosts file that the member reloads when it changes.
     if let Some(temporary) = mounts.exactly("/tmp") {
         env.insert("TMPDIR".to_owned(), temporary.to_owned());
     }
@@ -188,7 +187,7 @@ fn downward(pod: &Pod, path: &str) -> anyhow::Result<String> {
             _ => None,
         },
     };
-    value.ok_or_else(|| anyhow::anyhow!("fieldRef {path}: this host does not know that field"))
+    value.ok_or_else(|| anyhow::anyhow!("fieldRef {path}: this host does not support that field"))
 }
 
 /// Where each `mountPath` really is, longest first.
@@ -232,7 +231,7 @@ impl Mounts {
         Ok(mounts)
     }
 
-    /// The folder that is mounted at this very path.
+    /// The directory mounted at exactly this path.
     fn exactly(&self, path: &str) -> Option<&str> {
         self.0
             .iter()
@@ -283,7 +282,7 @@ fn folder_of(
         return Ok(files.folder().join("mounts").join(&volume.name));
     }
     anyhow::bail!(
-        "volume `{}`: this host knows claims, ConfigMaps, Secrets and emptyDir",
+        "volume `{}`: this host supports only claims, ConfigMaps, Secrets and emptyDir",
         volume.name
     )
 }
@@ -348,7 +347,7 @@ fn contents(
     items.iter().map(item).collect()
 }
 
-/// A path that stays in its folder.
+/// Checks that a path is relative and cannot escape its directory.
 fn relative(path: &str) -> anyhow::Result<PathBuf> {
     let path = Path::new(path);
     let plain = path
@@ -356,7 +355,7 @@ fn relative(path: &str) -> anyhow::Result<PathBuf> {
         .all(|part| matches!(part, std::path::Component::Normal(_)));
     anyhow::ensure!(
         plain && path.components().next().is_some(),
-        "`{}` is no path within a volume",
+        "`{}` is not a path within a volume",
         path.display()
     );
     Ok(path.to_owned())

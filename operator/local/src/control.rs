@@ -1,4 +1,4 @@
-//! The other end of the control socket: how the commands speak to a running `up`.
+//! The control socket's client, which CLI commands use to reach a running `quorate up`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,13 +24,14 @@ use crate::resources::{ResourceType, sorts};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, StoreError};
 
-/// Why a command got no answer.
+/// Why a control request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
     /// No `up` runs with this folder.
-    #[error("nothing supervises {}: no `quorate up` runs with this state folder; start one with `quorate up -f FILE`, or name another folder with --state-dir", .0.display())]
+    #[error("no `quorate up` runs with the state folder {}; start one with `quorate up -f FILE`, or name another folder with \
+     --state-dir", .0.display())]
     NothingRuns(PathBuf),
-    /// The running `up` refused, in its own words.
+    /// The running `up` rejected the request.
     #[error("{message}")]
     Refused {
         /// The HTTP status.
@@ -38,29 +39,29 @@ pub enum ControlError {
         /// Why.
         message: String,
     },
-    /// The document is none that this host knows.
+    /// The document's type is unknown to this host.
     #[error(transparent)]
     Document(#[from] StoreError),
-    /// The conversation broke off.
-    #[error("`quorate up` did not answer: {0}; see whether it still runs")]
+    /// The connection failed or timed out.
+    #[error("`quorate up` did not respond: {0}; check that it is still running")]
     Broken(String),
 }
 
 const JSON: &str = "application/json";
 
-/// Every request is answered in much less.
+/// Far above the time that any request takes.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// How the members of a resource prove who they are.
+/// What a client needs to verify the members' certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Authority {
-    /// Whoever signed their certificate.
+    /// The CA certificate.
     pub pem: Vec<u8>,
-    /// A name that it has. All have the same one; their addresses are in none.
+    /// A DNS name in the certificate. All members share one certificate, which holds no IP addresses.
     pub name: String,
 }
 
-/// Speaks to the `up` of one state folder.
+/// A client of the `up` that runs in one state folder.
 #[derive(Clone, Debug)]
 pub struct Control {
     dir: StateDir,
@@ -68,7 +69,7 @@ pub struct Control {
 }
 
 impl Control {
-    /// The control of this folder; nothing is tried yet. `warn` is told what people should hear beside an answer.
+    /// Creates a client without connecting. `warn` receives the text of `Warning` headers.
     #[must_use]
     pub fn new(dir: StateDir, warn: fn(&str)) -> Self {
         Self { dir, warn }
@@ -126,10 +127,10 @@ impl Control {
         Ok(self.json(Method::GET, VERSION_PATH, None).await?.1)
     }
 
-    /// Whom clients of a resource are to trust, and a name that its members' certificate has; nothing, if they have none.
+    /// The CA and server name with which clients verify a resource's members; `None` without TLS.
     ///
     /// # Errors
-    /// See [`ControlError`]; 404 when the Secret is not there, or holds no authority.
+    /// See [`ControlError`]; 404 if the Secret is missing or has no CA.
     pub async fn authority(
         &self,
         resource: &ResourceType,
@@ -157,7 +158,7 @@ impl Control {
         }
     }
 
-    /// Makes the object what the document says; says what changed.
+    /// Applies a document and returns what changed.
     ///
     /// # Errors
     /// See [`ControlError`]; 422 when the document is not valid.
@@ -180,7 +181,7 @@ impl Control {
         Ok((applied, difference))
     }
 
-    /// What would come of the resource if the document was applied; nothing is changed.
+    /// Predicts the effect of applying the document, without changing anything.
     ///
     /// # Errors
     /// See [`ControlError`]; 422 when the document is not valid.
@@ -193,7 +194,7 @@ impl Control {
         serde_json::from_value(told.await?.1).map_err(broken)
     }
 
-    /// Sets how many members a resource wants; says what changed.
+    /// Sets a resource's replica count and returns what changed.
     ///
     /// # Errors
     /// See [`ControlError`].
@@ -216,7 +217,7 @@ impl Control {
         Ok(Difference::between(resource, &before, &after))
     }
 
-    /// Sets an annotation of a resource, whatever files say of it; returns the resource.
+    /// Sets an annotation, regardless of applied manifests, and returns the resource.
     ///
     /// # Errors
     /// See [`ControlError`].

@@ -1,23 +1,23 @@
-//! What a change of an object comes to, in words.
+//! A human-readable diff of two versions of an object.
 
 use serde_json::{Value, json};
 
 use crate::resources::ResourceType;
 
-/// A longer value is cut: who wants it whole gets the object.
+/// Longer values are truncated.
 const SHOWN: usize = 60;
 
-/// What is other than before.
+/// The changes to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// A field each, as `members 5 -> 3`.
+    /// One entry per changed field, such as `members 5 -> 3`.
     pub fields: Vec<String>,
-    /// What will be missed: members or data that go.
+    /// Warnings about members or data that will be removed.
     pub warnings: Vec<String>,
 }
 
 impl Difference {
-    /// Between two states of an object.
+    /// Compares two versions of an object.
     #[must_use]
     pub fn between(resource: &ResourceType, before: &Value, after: &Value) -> Self {
         let mut difference = Self::default();
@@ -30,7 +30,7 @@ impl Difference {
         names.sort();
         names.dedup();
         for name in names {
-            // Of the spec one speaks without saying so.
+            // Paths omit the `spec.` prefix.
             let path = if name == "spec" { "" } else { name };
             difference.compare(resource, path, &before[name], &after[name]);
         }
@@ -42,7 +42,7 @@ impl Difference {
         difference
     }
 
-    /// Whether nothing is.
+    /// Whether nothing changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()

@@ -1,4 +1,4 @@
-//! Telling people, by events that `quorate describe` shows, and by a line where `quorate up` runs.
+//! Events: stored for `quorate describe`, and printed by `quorate up`.
 
 use jiff::{SignedDuration, Timestamp};
 use quorate_plan::{Event, Refusal, owner_reference};
@@ -7,16 +7,16 @@ use serde_json::{Value, json};
 use crate::node::Node;
 use crate::store::{ObjectKey, Store, StoreError, now};
 
-/// So many events of a resource are kept: nothing else takes old ones away.
+/// Events kept per resource. Nothing else prunes them.
 const KEPT: usize = 64;
-/// What was not heard of for so long is told anew.
+/// An event that recurs after this long is printed again.
 const FORGOTTEN_AFTER: SignedDuration = SignedDuration::from_mins(1);
 
-/// So long may a start take before what it waits for is news.
+/// How long after startup the events about waiting are suppressed.
 pub const START: SignedDuration = SignedDuration::from_secs(30);
 
-/// Tells of something that happened to a resource. What happens again is counted in the same object; what every healthy
-/// start brings along is in none, and told to who asked for all.
+/// Records and prints an event. A repeat increments the count of the stored event. Routine startup events are not stored, and are
+/// printed only in verbose output.
 pub(crate) fn tell(
     node: &Node,
     key: &ObjectKey,
@@ -37,8 +37,7 @@ pub(crate) fn tell(
     Ok(())
 }
 
-/// Whether it is what a healthy start brings along: something waits for what is just about to come. It is news when the
-/// start takes long, and once the resource was Ready.
+/// Whether the event is a routine wait during startup. It is not if startup takes long or the resource has been Ready.
 fn is_of_a_start(event: &Event, resource: &Value, begun: Timestamp, now: Timestamp) -> bool {
     let waits = Refusal::OF_BOTH
         .iter()
@@ -53,7 +52,7 @@ fn is_of_a_start(event: &Event, resource: &Value, begun: Timestamp, now: Timesta
     waits && !ready && now.duration_since(begun.max(created)) < START
 }
 
-/// Keeps an event; whether it is news.
+/// Stores an event and returns whether it should be printed.
 fn record(
     store: &Store,
     key: &ObjectKey,
@@ -123,7 +122,7 @@ mod tests {
         for reason in ["Forming", "NoLeader", "MemberDamaged"] {
             assert!(!quiet(reason, "Unknown", 1), "{reason}");
         }
-        // A resource that is applied later has its own start.
+        // A resource that is applied later has its own startup period.
         let mut late = resource("False");
         late["metadata"]["creationTimestamp"] = json!("2026-11-23T13:00:00Z");
         let now = begun + SignedDuration::from_secs(3605);

@@ -1,12 +1,12 @@
-//! Which fields of an object this host honours, which it ignores and says so, and which it does not know and refuses.
+//! Classifies an object's fields: supported by this host, ignored with a notice, or unknown and rejected.
 //!
-//! A path names a field and everything beneath it; steps into lists are left out.
+//! A path covers a field and everything below it. List indexes are omitted.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// What this host makes of an object's fields.
+/// The fields of an object that this host does not support.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Audit {
     /// Set, and without effect here.
@@ -16,12 +16,13 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// Why the object, called `what`, is refused, if it is.
+    /// The error for an object with unknown fields, if it has any. `what` names the object.
     #[must_use]
     pub fn refusal(&self, what: &str) -> Option<String> {
         let unknown = self.unknown.first()?;
         Some(format!(
-            "{what}: this host does not know {unknown}; take it out of the resource (podOverrides?) or run it in Kubernetes"
+            "{what}: this host does not know {unknown}; remove it from the resource (check podOverrides) or run it on \
+             Kubernetes"
         ))
     }
 }
@@ -141,7 +142,7 @@ const SERVICE: Rules = Rules {
     ],
 };
 
-/// Objects that are data alone.
+/// Objects that only hold data.
 const DATA: Rules = Rules {
     honoured: &[
         "apiVersion",
@@ -156,7 +157,7 @@ const DATA: Rules = Rules {
     ignored: &[],
 };
 
-/// Objects that have no meaning on one machine: kept, shown, without effect.
+/// Objects that are stored and listed but have no effect on one machine.
 const WITHOUT_EFFECT: Rules = Rules {
     honoured: &["apiVersion", "kind", METADATA, "status"],
     ignored: &[
@@ -167,7 +168,7 @@ const WITHOUT_EFFECT: Rules = Rules {
     ],
 };
 
-/// Sorts an object's fields; empty values count as absent.
+/// Classifies an object's fields. Empty values count as absent.
 #[must_use]
 pub fn audit(object: &Value) -> Audit {
     let rules = match object["kind"].as_str().unwrap_or_default() {

@@ -1,4 +1,4 @@
-//! What a Prometheus is told so that it follows everything that runs here.
+//! Prometheus integration: scrape targets, rules and dashboards for local resources, and queries for budgets and alerts.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::host::env;
 use crate::node::Node;
 
-/// So often it is asked how it stands with them.
+/// How often error budgets are polled.
 const EVERY: Duration = Duration::from_secs(5);
 
 /// A resource with its objectives.
@@ -19,7 +19,7 @@ const EVERY: Duration = Duration::from_secs(5);
 pub struct Followed {
     /// As `RaftCluster`.
     pub kind: String,
-    /// Where it lives.
+    /// Its namespace.
     pub namespace: String,
     /// Its name.
     pub name: String,
@@ -27,20 +27,20 @@ pub struct Followed {
 }
 
 impl Followed {
-    /// What is recorded and told of it, as Prometheus reads it.
+    /// Its Prometheus recording and alerting rules.
     #[must_use]
     pub fn rules(&self) -> Value {
         serde_json::to_value(self.slo.rules()).unwrap_or_default()
     }
 
-    /// Its plots, as Grafana reads them.
+    /// Its Grafana dashboard.
     #[must_use]
     pub fn dashboard(&self) -> Value {
         serde_json::to_value(self.slo.dashboard("")).unwrap_or_default()
     }
 }
 
-/// The resources that a spec can be made of: one that is wrong runs on as it was, and is told of by its status.
+/// All resources with a valid spec. An invalid one keeps running unchanged and reports the error in its status.
 #[must_use]
 pub fn followed(node: &Node) -> Vec<Followed> {
     let resources = node.resources().into_iter();
@@ -67,11 +67,10 @@ pub async fn heed(node: &Node, prometheus: SocketAddr) {
         .await;
 }
 
-/// Which alerts of a resource of this kind were told within this time, as the Prometheus at this address has it: how long ago each
-/// was first.
+/// The resource's alerts that fired within `within`, each with the time since it first fired.
 ///
 /// # Errors
-/// When it does not answer.
+/// If Prometheus does not respond.
 pub async fn told(
     prometheus: SocketAddr,
     kind: &str,
@@ -92,7 +91,7 @@ pub async fn told(
     Ok(told.collect())
 }
 
-/// Where members tell their metrics, as a file of Prometheus' `file_sd_configs`, with the labels that a cluster adds.
+/// The members' metrics endpoints in `file_sd_configs` format, with the labels that Kubernetes discovery would add.
 #[must_use]
 pub fn scraped(node: &Node) -> Value {
     let pods = node.store.list("pods", None);

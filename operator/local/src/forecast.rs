@@ -1,4 +1,4 @@
-//! What would come of a document if it was applied.
+//! Predicts what the operator would do if a document were applied.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::node::{Node, is_owned_by};
 use crate::resources::{Sorts, sorts};
 use crate::store::{ObjectKey, StoreError};
 
-/// What would come of this resource where nothing is yet.
+/// Predicts the creation of this resource on an empty host.
 ///
 /// # Errors
-/// When the document is not valid, in words that name the field.
+/// If the document is invalid. The error names the field.
 pub fn from_nothing(document: &Value) -> Result<Forecast, StoreError> {
     let sort = sorts().writable(document)?;
     let at = ObjectKey::of(&sort.plural, document)?;
@@ -31,10 +31,10 @@ pub fn from_nothing(document: &Value) -> Result<Forecast, StoreError> {
     forecast(kind, renewed(resource, None), Before::default())
 }
 
-/// What would come of it on this node.
+/// Predicts the effect on this node's current state.
 ///
 /// # Errors
-/// See [`from_nothing`].
+/// If the document is invalid.
 pub(crate) async fn on(node: &Arc<Node>, document: &Value) -> Result<Forecast, StoreError> {
     let sorts = node.store.sorts;
     let sort = sorts.writable(document)?;
@@ -64,10 +64,10 @@ pub(crate) async fn on(node: &Arc<Node>, document: &Value) -> Result<Forecast, S
         observed,
     };
     let resource = renewed(wanted(sorts, document, old.as_ref())?, old.as_ref());
-    // It takes as long as some hundred rounds of the operator, which is to go on meanwhile.
+    // This takes as long as hundreds of reconciles, and must not block the operator.
     let told = tokio::task::spawn_blocking(move || forecast(kind, resource, before));
     told.await
-        .map_err(|error| StoreError::Invalid(format!("the forecast broke off: {error}")))?
+        .map_err(|error| StoreError::Invalid(format!("the dry run failed: {error}")))?
 }
 
 fn forecast(
@@ -79,7 +79,7 @@ fn forecast(
     told.map_err(|rejected| StoreError::Invalid(rejected.to_string()))
 }
 
-/// The forecast for a Secret or a ConfigMap, which is only stored. It shows no value of a Secret.
+/// The prediction for a Secret or a ConfigMap, which is only stored. It shows no value of a Secret.
 fn of_data(
     sorts: &Sorts,
     at: &ObjectKey,
@@ -104,7 +104,7 @@ fn of_data(
     })
 }
 
-/// With the metadata and the status that a server gives it.
+/// Adds the metadata and status that an API server would set.
 fn renewed(mut resource: Value, old: Option<&Value>) -> Value {
     let metadata = old.map(|old| old["metadata"].clone()).unwrap_or_default();
     let generation = metadata["generation"].as_i64().unwrap_or(0);

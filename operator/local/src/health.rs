@@ -1,7 +1,7 @@
-//! A running process' health: its probes, asked in the background while it runs.
+//! Runs a process's startup, liveness and readiness probes in the background.
 //!
-//! A probe that has yet to succeed is asked more often than its period says: on one machine nobody has to be spared,
-//! and a start need not take longer than it takes. Failures are counted by the period all the same.
+//! Until a probe first succeeds it runs more often than its period, which speeds up local starts. Failures are still counted once
+//! per period.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -13,17 +13,17 @@ use tokio::time::{Instant, sleep};
 use crate::blueprint::Blueprint;
 use crate::probe::{ProbeSpec, Verdict, ask};
 
-/// How often a probe is asked that has yet to succeed.
+/// The interval of a probe that has not succeeded yet.
 const EAGER: Duration = Duration::from_millis(250);
 
-/// What the probes say.
+/// The combined probe results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Health {
     /// The startup probe has succeeded once.
     pub started: bool,
     /// The readiness probe's verdict.
     pub ready: bool,
-    /// False: the startup or liveness probe gave the process up.
+    /// False once the startup or liveness probe has reached its failure threshold.
     pub alive: bool,
 }
 
@@ -41,7 +41,7 @@ impl Drop for Prober {
 }
 
 impl Prober {
-    /// Begins to probe; `known` is what an earlier `up` had found out about a process that was adopted.
+    /// Starts probing. `known` is the last recorded health of an adopted process.
     pub fn start(blueprint: &Blueprint, known: Option<Health>) -> Self {
         let initial = known.unwrap_or(Health {
             started: false,
@@ -68,7 +68,7 @@ impl Prober {
         Self { health, task }
     }
 
-    /// What holds now.
+    /// The current health.
     pub fn health(&self) -> Health {
         *self.health.borrow()
     }
@@ -76,7 +76,7 @@ impl Prober {
     /// Waits for the next change.
     pub async fn changed(&mut self) {
         if self.health.changed().await.is_err() {
-            // The verdict is final: given up, or nothing to probe.
+            // The result is final: the process has failed, or it has no probes.
             std::future::pending::<()>().await;
         }
     }

@@ -1,4 +1,4 @@
-//! The engine's host: what a resource's world looks like on this machine, and how to act on it.
+//! The engine's `Host` for this machine: observes a resource and carries out actions.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -29,18 +29,17 @@ pub(crate) struct LocalHost {
     seen: Option<(ObjectKey, Value)>,
     /// uid and resourceVersion of the StatefulSets as they were observed last.
     sets: BTreeMap<String, (Value, Value)>,
-    /// The Secret with the members' certificates.
+    /// The name of the Secret with the members' certificates.
     certificates: Option<String>,
-    /// The client for the certificates that it was made with.
+    /// The admin client, and the certificate that it was built with.
     client: Option<(Option<ClientCertificate>, Client)>,
 }
 
-/// What builders must know of this machine.
+/// The environment that object builders need.
 pub(crate) fn env() -> Env {
     Env {
         cluster_domain: CLUSTER_DOMAIN.to_owned(),
-        // No registry: a name that says whose binary it is, and that changes with the version, so that a new `quorate`
-        // rolls its members as a new operator does.
+        // There is no registry. The image name includes the version, so a new `quorate` rolls its members as a new operator does.
         default_image: concat!("quorate:", env!("CARGO_PKG_VERSION")).to_owned(),
         operator_namespace: None,
         platform: quorate_plan::Platform::Local,
@@ -70,7 +69,7 @@ impl LocalHost {
         ))
     }
 
-    /// What earlier resources of that name left.
+    /// The objects that earlier resources of the same name left behind.
     pub fn left(&self, kind: &dyn AnyKind, key: &Key) -> Observed {
         self.members_of(kind.marks().app, &key.namespace, "", &key.name)
     }
@@ -142,7 +141,7 @@ impl LocalHost {
         Ok(client)
     }
 
-    /// What is wrong with the Secret that holds the members' certificates.
+    /// Validates the Secret that holds the members' certificates.
     fn judge_secret(
         &self,
         kind: &dyn AnyKind,
@@ -289,7 +288,7 @@ impl Host for LocalHost {
                 return Err(Failure::Foreign(format!("{kind} {name}")));
             }
             Some(old) => {
-                // Only the very StatefulSet that was decided on; of the others only the very object.
+                // A StatefulSet must still have the observed version. Other objects need only the same uid.
                 let (uid, version) = match kind {
                     "StatefulSet" => self
                         .sets
@@ -333,7 +332,7 @@ impl Host for LocalHost {
                 );
                 marked.map(drop).map_err(failure)
             }
-            // A folder is as large as its disk.
+            // A directory has no size to change.
             Action::GrowClaim { name, uid, size } => {
                 let key = ObjectKey::new(plural, namespace, name);
                 let grown = self.node.store.edit(&key, Some(uid), None, |claim| {

@@ -1,4 +1,4 @@
-//! Which binary an image stands for.
+//! Maps container images to local binaries.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,15 +16,15 @@ pub struct Images {
 /// Why an image has no binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ImageError {
-    /// The table names a file that is no program.
-    #[error("image `{image}` is {} by --image, and that is no executable file; correct the path", path.display())]
+    /// An `--image` entry names a file that is not executable.
+    #[error("--image maps `{image}` to {}, which is not an executable file; correct the path", path.display())]
     NoProgram {
         /// The image.
         image: String,
-        /// What the table says.
+        /// The path from `--image`.
         path: PathBuf,
     },
-    /// The kind's own binary is nowhere.
+    /// The kind's default binary was not found.
     #[error(
         "no binary for image `{image}`: there is no `{binary}` {}on PATH; build or install it, or name one with --image {image}=PATH",
         beside_text(beside)
@@ -60,10 +60,10 @@ impl Images {
         }
     }
 
-    /// Looks at every entry of the table before the first is needed.
+    /// Validates all `--image` entries up front.
     ///
     /// # Errors
-    /// When one is no program.
+    /// If one is not executable.
     pub fn check_table(&self) -> Result<(), ImageError> {
         self.table
             .keys()
@@ -73,7 +73,7 @@ impl Images {
     /// The binary of `image`: the table's, else the kind's own.
     ///
     /// # Errors
-    /// When it is nowhere.
+    /// If no binary is found.
     pub fn resolve(&self, image: &str, binary: &str) -> Result<PathBuf, ImageError> {
         if let Some(path) = self.table.get(image) {
             return match is_program(path) {

@@ -1,10 +1,9 @@
-//! How a pod's process comes to be: once at most, and known to whoever comes after us.
+//! Starts a pod's process at most once, and records it so that a later `up` can adopt it.
 //!
-//! `up` may be killed at any instant, so it can neither record a process before it exists nor be trusted to record it
-//! after. The process does that itself: `up` starts this program again as a launcher, which leaves the terminal's
-//! session, takes the pod's lock, writes down its own pid and start time and only then becomes the member by `exec`
-//! (pid, start time and open lock stay). The lock lives exactly as long as the member: while it is held no second
-//! process can get as far as `exec`, whoever starts it.
+//! `up` may be killed at any moment, so it cannot reliably record a process that it starts. Instead it re-executes this program
+//! as a launcher, which leaves the terminal's session, takes the pod's lock, records its own pid and start time, and then calls
+//! `exec` on the member. The pid, start time and lock survive `exec`. The lock is held exactly as long as the member lives, so no
+//! second launcher can reach `exec`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -28,7 +27,7 @@ pub(crate) const EXIT_LOCKED: i32 = 73;
 /// The launcher's exit code when the member could not be started.
 pub(crate) const EXIT_NOT_STARTED: i32 = 127;
 
-/// What the launcher becomes.
+/// The command that the launcher executes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Launch {
@@ -44,7 +43,7 @@ pub(crate) struct Launch {
     pub env: BTreeMap<String, String>,
 }
 
-/// What a running process says of itself.
+/// The record that the launcher writes about its process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ProcessRecord {
@@ -56,12 +55,12 @@ pub(crate) struct ProcessRecord {
     pub pod_uid: String,
     /// The binary.
     pub program: PathBuf,
-    /// Where it was started; an earlier `up` did not say.
+    /// Where it was started. Absent in records of older releases.
     #[serde(default)]
     pub place: Option<Place>,
 }
 
-/// Where a process was started. What it was told of paths and addresses stays, whatever becomes of the folder.
+/// The directory and address that a process was started with. It keeps using them even if the state folder moves.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Place {
     /// The pod's folder, as its path was.
@@ -98,18 +97,18 @@ impl PodFiles {
         self.folder.join("process.json")
     }
 
-    /// Whether a process (or a launcher on its way) holds the pod's lock.
+    /// Whether a member or a launcher holds the pod's lock.
     pub fn locked(&self) -> io::Result<bool> {
         let file = match File::open(self.lock()) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
             Err(error) => return Err(error),
         };
-        // Shared, so that two who only look never hide the lock from each other.
+        // A shared lock, so that concurrent checks do not disturb each other.
         Ok(flock(&file, FlockOperation::NonBlockingLockShared).is_err())
     }
 
-    /// What the last process wrote of itself.
+    /// The record of the last process.
     pub fn read_record(&self) -> Option<ProcessRecord> {
         serde_json::from_slice(&fs::read(self.record()).ok()?).ok()
     }
@@ -156,8 +155,8 @@ pub(crate) fn spawn(
     Ok(child)
 }
 
-/// The launcher: becomes the member that `folder`'s `launch.json` describes. Comes back only when that failed, with
-/// the exit code and what to say.
+/// The launcher: executes the member described in `folder`'s `launch.json`. It returns only on failure, with an exit code and a
+/// message.
 pub fn become_member(folder: &Path) -> (i32, String) {
     match prepare(folder) {
         Err(failure) => failure,
@@ -183,7 +182,7 @@ fn prepare(folder: &Path) -> Result<Launch, (i32, String)> {
         return Err((
             EXIT_LOCKED,
             format!(
-                "{} is locked: this pod has a process already",
+                "{} is locked: this pod already has a process",
                 folder.display()
             ),
         ));

@@ -1,8 +1,8 @@
-//! The embedded host: the same resources as processes on this machine.
+//! The embedded host: runs Quorate resources as processes on this machine.
 //!
-//! It plays the parts that a cluster plays around the operator: an API server ([`Node`]'s store behind a control
-//! socket), the StatefulSet controller (the pure model), the kubelet (a supervisor per pod, each with a loopback
-//! address) and the DNS (a hosts file). The decisions are the operator's own: the same engine, the same kinds.
+//! It replaces the parts of Kubernetes that the operator needs: the API server ([`Node`]'s store behind a control socket), the
+//! StatefulSet controller (the pure model), the kubelet (a supervisor and a loopback address per pod) and DNS (a hosts file). The
+//! engine and the kinds are the same as on Kubernetes.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod admission;

@@ -1,4 +1,4 @@
-//! How large an object may be: as large as a Kubernetes cluster takes it, so that what runs here can go there.
+//! Object size limits. They match Kubernetes, so that an object accepted here is accepted there.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -6,14 +6,14 @@ use serde_json::Value;
 
 use crate::store::StoreError;
 
-/// What etcd takes in one request.
+/// etcd's maximum request size.
 const OBJECT_BYTES: usize = 3 << 19;
 /// Keys and values of all annotations.
 const ANNOTATIONS_BYTES: usize = 256 << 10;
 /// The values of a ConfigMap or a Secret.
 const DATA_BYTES: usize = 1 << 20;
 
-/// Refuses what a cluster would refuse.
+/// Rejects an object that Kubernetes would reject as too large.
 pub(crate) fn check(object: &Value) -> Result<(), StoreError> {
     let annotations = pairs(&object["metadata"]["annotations"])
         .map(|(key, value)| key.len() + value.len())

@@ -1,4 +1,4 @@
-//! The pods' logs: bounded, and readable while they grow.
+//! Pod logs: rotation, tail and follow.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-/// A log is cut at this size, and the part before is kept once: twice this per pod at most.
+/// A log is rotated at this size. One rotated file is kept.
 const MAX_BYTES: u64 = 16 << 20;
-/// What Kubernetes keeps of it.
+/// The size of a termination message taken from the log, as in Kubernetes.
 const LAST_WORDS: u64 = 2048;
 const CHUNK_BYTES: usize = 64 << 10;
 const FOLLOW_EVERY: Duration = Duration::from_millis(200);
 
-/// Cuts a log that has grown too large. The member keeps its descriptor (it must be able to write while no `up` runs),
-/// so the file is copied and emptied rather than renamed; it writes by appending, so it goes on at the new beginning.
+/// Rotates an oversized log by copy and truncate. The member keeps its descriptor, because it must be able to write while no `up`
+/// runs. It appends, so it continues at the new start of the file.
 pub(crate) fn rotate(log: &Path) -> io::Result<()> {
     if fs::metadata(log).is_ok_and(|meta| meta.len() > MAX_BYTES) {
         fs::copy(log, earlier(log))?;
@@ -30,12 +30,12 @@ fn earlier(log: &Path) -> PathBuf {
     name.into()
 }
 
-/// What a process wrote last, that began at this place of its log; nothing where it cannot be read.
+/// The last output of the process that started at offset `began`; empty if unreadable.
 pub(crate) fn last_words(log: &Path, began: u64) -> String {
     let read = || -> io::Result<Vec<u8>> {
         let mut file = File::open(log)?;
         let end = file.metadata()?.len();
-        // A log that was cut since has only what is new.
+        // After a rotation the whole file is newer.
         let began = if began > end { 0 } else { began };
         file.seek(SeekFrom::Start(began.max(end.saturating_sub(LAST_WORDS))))?;
         let mut words = Vec::new();
@@ -45,8 +45,7 @@ pub(crate) fn last_words(log: &Path, began: u64) -> String {
     String::from_utf8_lossy(&read().unwrap_or_default()).into_owned()
 }
 
-/// Sends a log from its last `tail` lines on (all of it when none is given), and what is added while someone listens
-/// if `follow`.
+/// Streams a log from its last `tail` lines, or from the start. With `follow`, it continues until the receiver is dropped.
 pub(crate) async fn send(
     log: PathBuf,
     tail: Option<usize>,
@@ -57,7 +56,7 @@ pub(crate) async fn send(
     let mut at = start_of_tail(&mut file, tail)?;
     loop {
         if file.metadata()?.len() < at {
-            // It was cut: what is there now is new.
+            // The log was rotated: restart at the beginning.
             at = 0;
         }
         file.seek(SeekFrom::Start(at))?;
@@ -97,7 +96,7 @@ fn start_of_tail(file: &mut File, lines: Option<usize>) -> io::Result<u64> {
             .filter(|(_, byte)| **byte == b'\n')
         {
             let position = from + at as u64 + 1;
-            // The end of the last line is no beginning of another.
+            // The final newline does not start another line.
             if std::mem::take(&mut last) && position == file.metadata()?.len() {
                 continue;
             }

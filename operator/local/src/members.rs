@@ -1,4 +1,4 @@
-//! What the members say of themselves, asked several times a second.
+//! Polls each member's status several times per second.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,11 +13,11 @@ use tokio::task::JoinHandle;
 
 use crate::store::ObjectKey;
 
-/// With the time of a reconcile round this keeps leader and pids less than a second old.
+/// Keeps the displayed leader and pids less than a second old, including one reconcile.
 const PERIOD: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The latest answer of each pod's member.
+/// The latest status of each pod's member.
 #[derive(Debug)]
 pub(crate) struct Members {
     client: Client,
@@ -40,12 +40,12 @@ impl Members {
         })
     }
 
-    /// Something to wait on for the next answer that says something new.
+    /// A receiver that is notified when a status changes.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
     }
 
-    /// What a pod's member answered last.
+    /// The latest status of a pod's member.
     pub fn answer(&self, key: &ObjectKey) -> Option<Answer> {
         self.answers
             .lock()
@@ -54,7 +54,7 @@ impl Members {
             .cloned()
     }
 
-    /// What the members of these pods show Prometheus.
+    /// Scrapes the metrics of these pods' members.
     pub async fn metrics(&self, pods: &BTreeMap<String, Pod>) -> BTreeMap<String, String> {
         let members = pods.iter().filter_map(|(name, pod)| {
             let health = health_address(pod)?;
@@ -96,7 +96,7 @@ impl Drop for Poller {
     }
 }
 
-/// Asks a pod's member for its status until the result is dropped.
+/// Polls a pod's member until the result is dropped.
 pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) -> Poller {
     let (Some(health), Some(pod_uid)) = (health_address(pod), pod.metadata.uid.clone()) else {
         return Poller(None);

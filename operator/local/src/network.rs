@@ -1,9 +1,9 @@
 //! Loopback addresses: a /24 per state folder, an address in it per pod.
 //!
-//! Two `up`s with different folders must never give out the same address, and a folder must find its own again after
-//! its `up` was killed while the members live on. A lock held by a process cannot say that; a claim by name can: a file
-//! per subnet in a machine-wide folder names the state folder that has it, and the state folder names the subnet. A
-//! claim whose state folder is gone, or names another subnet, is stale and may be taken.
+//! Two state folders must never share an address, and a folder must keep its subnet while its `up` is dead and its members still
+//! run. A process lock cannot express that, so claims are files: one per subnet in a machine-wide directory, naming the state
+//! folder, which in turn names the subnet. A claim is stale, and may be reused, if its state folder is gone or names another
+//! subnet.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -18,14 +18,14 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::state_dir::{Durability, StateDir, StateDirError, io_error, replace_file};
 
-/// Fixed, whatever `TMPDIR` says: all users and all folders of a machine must meet here.
+/// Independent of `TMPDIR`, because all users of the machine must share it.
 const CLAIMS: &str = "/tmp/quorate-subnets";
 
-/// 127.0.0 is everyone's; 127.255.255 holds the broadcast address.
+/// 127.0.0.0/24 is in common use, and 127.255.255.0/24 holds the broadcast address.
 const FIRST: u32 = 1;
 const COUNT: u32 = 256 * 256 - 2;
 
-/// Why no addresses could be had.
+/// Why no address could be allocated.
 #[derive(Debug, thiserror::Error)]
 pub enum NetworkError {
     /// A file operation failed.
@@ -75,12 +75,12 @@ impl Subnet {
         Ipv4Addr::new(127, b, c, host)
     }
 
-    /// Whether an address is one of its own.
+    /// Whether the address is in this subnet.
     pub fn has(self, address: Ipv4Addr) -> bool {
         self.address(0).octets()[..3] == address.octets()[..3]
     }
 
-    /// The address of a pod: by its name, so that it comes back to the one it had, else the next one free.
+    /// Allocates a pod's address: derived from its name, so that it is stable, or else the next free one.
     ///
     /// # Errors
     /// When all are taken.
@@ -113,7 +113,7 @@ fn claim_in(claims: &Path, dir: &StateDir) -> Result<Subnet, NetworkError> {
         if !free_for(subnet, claims, dir)? {
             continue;
         }
-        // First our own note, then the claim: a claim without the note counts as stale.
+        // Write the state folder's file first: a claim without it counts as stale.
         replace_file(
             &dir.subnet_file(),
             format!("{subnet}\n").as_bytes(),
@@ -127,10 +127,10 @@ fn claim_in(claims: &Path, dir: &StateDir) -> Result<Subnet, NetworkError> {
     Err(NetworkError::NoSubnet)
 }
 
-/// Opens the machine-wide folder, made if need be for all users, and locks it until the result is dropped.
+/// Opens or creates the machine-wide directory, and locks it until the result is dropped.
 fn open_claims(claims: &Path) -> Result<File, NetworkError> {
     let shared = |path: &Path, mode: u32| {
-        // Only the owner can; to everyone else it is as the owner left it.
+        // This fails for everyone but the owner, who has already set the mode.
         let _ = fs::set_permissions(path, fs::Permissions::from_mode(mode));
     };
     fs::create_dir_all(claims).map_err(io_error("cannot make", claims))?;
@@ -155,7 +155,7 @@ fn free_for(subnet: Subnet, claims: &Path, dir: &StateDir) -> Result<bool, Netwo
     let owner = match fs::read(&file) {
         Ok(owner) => owner,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(true),
-        // Another user's claim that we may not read is a claim all the same.
+        // Another user's unreadable claim still counts.
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Ok(false),
         Err(error) => return Err(io_error("cannot read", &file)(error).into()),
     };
@@ -205,7 +205,7 @@ mod tests {
         let claims = temp.path().join("claims");
         let (a, b) = (folder(temp.path(), "a"), folder(temp.path(), "b"));
         let of_a = claim_in(&claims, &a).unwrap();
-        // B believes in the same subnet: a copied folder, say.
+        // B records the same subnet, as a copied folder would.
         fs::copy(a.subnet_file(), b.subnet_file()).unwrap();
         let of_b = claim_in(&claims, &b).unwrap();
         assert_ne!(of_a, of_b);

@@ -1,4 +1,4 @@
-//! This machine as a node: what every part of the host shares.
+//! The node: state shared by all parts of the embedded host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -22,30 +22,30 @@ use crate::store::{ObjectKey, Store};
 /// The DNS domain of the names in the hosts file.
 pub(crate) const CLUSTER_DOMAIN: &str = "cluster.local";
 
-/// How far `up` still is from its end.
+/// Whether `up` is running or shutting down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Run {
     /// It keeps everything running.
     Supervise,
-    /// Members end by SIGTERM, within their grace periods.
+    /// Members get SIGTERM and their grace periods.
     Drain,
-    /// Members end now.
+    /// Members are killed at once.
     Kill,
 }
 
-/// What people may hear of.
+/// A message for the user of `up`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// In words.
+    /// The message.
     pub text: String,
-    /// Whether it is of use only to who asks for details: what a healthy `up` tells too.
+    /// Whether it is routine and shown only in verbose output.
     pub detail: bool,
 }
 
-/// What every part of the host shares.
+/// State shared by all parts of the embedded host.
 #[derive(Debug)]
 pub struct Node {
-    /// Where everything is kept.
+    /// The state folder.
     pub dir: StateDir,
     /// The objects.
     pub store: Store,
@@ -53,7 +53,7 @@ pub struct Node {
     pub(crate) launcher: Vec<PathBuf>,
     pub(crate) members: Arc<Members>,
     pub(crate) hosts: Arc<Hosts>,
-    /// What the Prometheus that follows the members says, if one does.
+    /// Cached error budget queries, if a Prometheus is configured.
     pub(crate) objectives: Answers,
     subnet: Subnet,
     begun: Timestamp,
@@ -75,7 +75,7 @@ impl Hosts {
             .copied()
     }
 
-    /// Takes the place of all names; says whether that changed anything.
+    /// Replaces all entries and returns whether anything changed.
     pub fn replace(&self, names: BTreeMap<String, Ipv4Addr>) -> bool {
         let mut old = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::replace(&mut *old, names.clone()) != names
@@ -106,17 +106,17 @@ impl Node {
         })
     }
 
-    /// When this `up` began.
+    /// When this `up` started.
     pub(crate) fn begun(&self) -> Timestamp {
         self.begun
     }
 
-    /// Tells people something, once: repeated in the next breath it is not news.
+    /// Sends a notice unless the same text was already sent.
     pub(crate) fn notify_once(&self, text: String) {
         self.tell_once(text, false);
     }
 
-    /// Tells something to who asks for details, once.
+    /// Sends a verbose notice unless the same text was already sent.
     pub(crate) fn detail_once(&self, text: String) {
         self.tell_once(text, true);
     }
@@ -128,13 +128,13 @@ impl Node {
         }
     }
 
-    /// Tells people something.
+    /// Sends a notice.
     pub(crate) fn notify(&self, text: String) {
         self.tell(text, false);
     }
 
     pub(crate) fn tell(&self, text: String, detail: bool) {
-        // Nobody listens any more only while `up` ends.
+        // The receiver is gone only during shutdown.
         let _ = self.notices.send(Notice { text, detail });
     }
 
@@ -162,21 +162,21 @@ impl Node {
         Ok(self.subnet.assign(&format!("{namespace}/{name}"), &taken)?)
     }
 
-    /// The binary that a pod's image stands for.
+    /// The binary for a pod's image.
     pub(crate) fn program(&self, pod: &Pod) -> anyhow::Result<PathBuf> {
         let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
         let image = container.and_then(|container| container.image.as_deref());
         let command = container.and_then(|container| container.command.as_deref());
         let Some([binary]) = command else {
             anyhow::bail!(
-                "{}: its command must be the name of a binary, without arguments; delete the pod, and it is made anew",
+                "{}: its command must be the name of a binary, without arguments; delete the pod to recreate it",
                 pod.metadata.name.as_deref().unwrap_or("a pod")
             );
         };
         Ok(self.images.resolve(image.unwrap_or_default(), binary)?)
     }
 
-    /// The custom resources, with their sorts.
+    /// The custom resources, with their types.
     pub fn resources(&self) -> Vec<(&'static ResourceType, Value)> {
         let custom = self.store.sorts.iter();
         let custom = custom.filter(|resource| resource.custom.is_some());

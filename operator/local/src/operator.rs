@@ -19,13 +19,13 @@ use crate::sets::control;
 use crate::store::{ObjectKey, entries};
 use crate::supervisor::Supervisor;
 
-/// Rounds for one resource begin this far apart at least: under load its members say something new all the time.
+/// Minimum time between reconciles of one resource. Under load, member status changes constantly.
 const LEAST_PAUSE: Duration = Duration::from_millis(200);
-/// With nothing heard, a resource is looked at again after this.
+/// Maximum time between reconciles when nothing changes.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
-/// The controllers look at everything this often at least.
+/// Maximum time between runs of the built-in controllers.
 const LEAST_ROUNDS: Duration = Duration::from_secs(1);
-/// After a failure of the host.
+/// The delay after a host error.
 const RETRY: Duration = Duration::from_millis(500);
 
 /// Runs everything until `run` says otherwise and every pod's process has ended.
@@ -77,7 +77,7 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<Run>) {
     }
 }
 
-/// Ends processes whose pods are gone: an earlier `up` was killed between the two.
+/// Stops processes whose pods were deleted just before an earlier `up` was killed.
 async fn end_strays(node: &Arc<Node>) {
     let namespaces = entries(&node.dir.pods()).unwrap_or_default();
     for folder in namespaces
@@ -102,7 +102,7 @@ async fn end_strays(node: &Arc<Node>) {
             Ok(None) => {}
             Ok(Some((mut process, _))) => {
                 node.notify(format!(
-                    "{} has a process and no pod any more: ended",
+                    "{}: stopped a process whose pod no longer exists",
                     key.name
                 ));
                 process.terminate(Duration::from_secs(10)).await;
@@ -142,7 +142,7 @@ impl Reconcilers {
         }
     }
 
-    /// Nothing is decided any more; every effect is safe to be the last.
+    /// Aborts all reconcile loops. It is safe to stop after any effect.
     fn stop(&mut self) {
         std::mem::take(&mut self.0)
             .into_values()

@@ -1,16 +1,16 @@
-//! Which fields of an object a file states, and so owns: a merge of three, as kubectl's apply is.
+//! Field ownership for apply: a three-way merge, like `kubectl apply`.
 //!
-//! What the file states is as the file says. What it stated when it was last applied and no longer does is taken out, and
-//! has its default again. What it never stated is whoever's it was: a number of members that `scale` set stays.
+//! Fields in the manifest are set. Fields that the previous manifest had and this one omits are removed and get their defaults.
+//! All other fields are kept, such as a replica count set by `scale`.
 //!
-//! Only the paths of the last file are kept, in the form of an API server's `managedFields`: no value is kept twice, and
-//! none of a Secret in the clear.
+//! Only the field paths of the last manifest are recorded, in `managedFields` format, so no value is stored twice and no Secret
+//! is stored in plain text.
 
 use serde_json::{Map, Value, json};
 
 const MANAGER: &str = "quorate-apply";
 
-/// The document as the object shall be: on what it is now, if there is one.
+/// Merges the document into the live object, if there is one.
 pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
     let mut wanted = document.clone();
     if let Some(metadata) = wanted["metadata"].as_object_mut() {
@@ -28,7 +28,7 @@ pub(crate) fn merged(document: &Value, live: Option<&Value>) -> Value {
     object
 }
 
-/// What the last file stated; nothing where an earlier version did not note it.
+/// The fields of the previous apply; none if an older release did not record them.
 fn last_stated(live: &Value) -> &Value {
     let managers = live["metadata"]["managedFields"].as_array();
     managers
@@ -60,7 +60,7 @@ fn stated(document: &Value) -> Value {
     Value::Object(fields)
 }
 
-/// A list is one value: who states one owns it whole.
+/// Lists are atomic: a manifest owns the whole list.
 fn paths(value: &Value) -> Value {
     let fields = value.as_object().into_iter().flatten();
     fields
@@ -109,7 +109,7 @@ fn without_nulls(value: &Value) -> Value {
     }
 }
 
-/// Takes out what the last file stated of a field, and the field itself when nothing is left of it.
+/// Removes the previously owned parts of a field, and the field itself if it becomes empty.
 fn disown(fields: &mut Map<String, Value>, name: &str, beneath: &Value) {
     let parts = beneath.as_object().filter(|parts| !parts.is_empty());
     if let (Some(Value::Object(field)), Some(parts)) = (fields.get_mut(name), parts) {
@@ -131,7 +131,7 @@ mod tests {
         json!({ "apiVersion": "v1", "kind": "K", "metadata": { "name": "a" }, "spec": spec })
     }
 
-    /// The spec after a first file, another hand, and a second file.
+    /// The spec after a first apply, an external change and a second apply.
     fn after(first: Value, hand: impl FnOnce(&mut Value), second: Value) -> Value {
         let mut live = merged(&document(first), None);
         hand(&mut live["spec"]);

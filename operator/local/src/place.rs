@@ -1,4 +1,4 @@
-//! Which folder this is: what tells one that moved from one that was copied, and whether our formats are its own.
+//! The identity and format version of a state folder: detects moves, copies and restores.
 //!
 //! A move keeps the folder's inode; a copy has another. A copy whose original is gone is a restored backup, and opens. A copy
 //! beside its original is more often a mistake, so it opens only on request. Its members have the identities of the original's,
@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::state_dir::{Durability, StateDir, StateDirError, io_error, replace_file, replace_json};
 
-/// Of the layout of the folder and of what is kept in it.
+/// Version of the folder's layout and file formats.
 const FORMAT: u32 = 1;
 
-/// Why a folder is not one to run.
+/// Why a state folder cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
     /// It is a copy of a folder that still exists.
@@ -37,8 +37,9 @@ pub enum PlaceError {
         /// The processes, separated by spaces.
         pids: String,
     },
-    /// A later `quorate` wrote it.
-    #[error("{} has format {format}, and this `quorate` knows {FORMAT}; use the later `quorate` that wrote it, or name another folder with --state-dir (nothing was changed)", dir.display())]
+    /// A newer `quorate` wrote it.
+    #[error("{} has format {format}, and this `quorate` knows {FORMAT}; use the newer `quorate` that wrote it, or name another \
+     folder with --state-dir (nothing was changed)", dir.display())]
     Newer {
         /// The folder.
         dir: PathBuf,
@@ -46,13 +47,14 @@ pub enum PlaceError {
         format: u32,
     },
     /// Members of another folder still write to this path.
-    #[error("members of {} still run with paths into {}, where that folder stood (processes {pids}); start `quorate up --state-dir {0}`, which takes them over, or stop them, at once as they would write there otherwise: kill -9 {pids}", now.display(), dir.display())]
+    #[error("members of {} still run with paths into {}, the folder's previous location (processes {pids}); run `quorate up \
+     --state-dir {0}` to adopt them, or kill them before they write there: kill -9 {pids}", now.display(), dir.display())]
     Inhabited {
         /// The folder.
         dir: PathBuf,
         /// Where their own folder is.
         now: PathBuf,
-        /// The processes, with spaces between.
+        /// The processes, separated by spaces.
         pids: String,
     },
     /// A file operation failed.
@@ -60,19 +62,19 @@ pub enum PlaceError {
     State(#[from] StateDirError),
 }
 
-/// What a folder says of itself.
+/// The contents of `folder.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Note {
     format: u32,
-    /// Of the machine, where it says one: on another disk the same inode is another folder.
+    /// The machine ID, if available. The same inode on another machine is another folder.
     machine: Option<String>,
     path: PathBuf,
     device: u64,
     inode: u64,
 }
 
-/// Only the format: what else a later one says is its own affair.
+/// Only the format version, because a newer release may have changed the other fields.
 #[derive(Deserialize)]
 struct Format {
     format: u32,
@@ -91,15 +93,14 @@ impl Note {
         })
     }
 
-    /// Devices are numbered anew when the machine starts; a folder that also has another path cannot be told from a
-    /// copy then.
+    /// Device numbers can change at a reboot. A folder that has also moved is then indistinguishable from a copy.
     fn is_same_folder(&self, other: &Self) -> bool {
         self.machine == other.machine
             && self.inode == other.inode
             && (self.device == other.device || self.path == other.path)
     }
 
-    /// Whether the folder that wrote this note is still at its path.
+    /// Whether the folder that wrote this record is still at its path.
     fn is_in_place(&self) -> bool {
         let found = StateDir::existing(&self.path).and_then(|dir| Self::of(&dir));
         found.is_ok_and(|found| self.is_same_folder(&found))
@@ -137,7 +138,7 @@ pub(crate) fn settle(dir: &StateDir, allow_copy: bool) -> Result<Origin, PlaceEr
             format,
         });
     }
-    // A torn one, or none, as in folders of earlier versions, tells nothing: written anew.
+    // A corrupt or missing record (older releases wrote none) is rewritten.
     let before: Option<Note> = text
         .as_deref()
         .and_then(|text| serde_json::from_slice(text).ok());
@@ -184,13 +185,12 @@ fn processes() -> Result<impl Iterator<Item = u32>, StateDirError> {
     Ok(entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()))
 }
 
-/// Processes that were started with this folder's path when another folder stood there. They hold the lock of their pod
-/// where their own folder is now, which tells them from ours.
+/// Fails if members of a moved folder still use this path. Their pod locks, which moved with their folder, identify them.
 fn inhabitants(dir: &StateDir) -> Result<(), PlaceError> {
     let hosts = dir.hosts_file();
     let mut found: Vec<(u32, PathBuf)> = Vec::new();
     for pid in processes()? {
-        // Those of other users are not ours, and those that ended meanwhile are nobody's.
+        // Skip other users' processes and those that have exited.
         if let Some(folder) = folder_of(pid, &hosts)
             && !is_same(&folder, dir.root())
         {
@@ -208,7 +208,7 @@ fn inhabitants(dir: &StateDir) -> Result<(), PlaceError> {
     })
 }
 
-/// Where the state folder of a member is now that was started with this table of names.
+/// The current location of the state folder of a member that was started with this hosts file.
 fn folder_of(pid: u32, hosts: &Path) -> Option<PathBuf> {
     variable(pid, "QUORATE_HOSTS_FILE").filter(|file| file == hosts.as_os_str())?;
     let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
@@ -230,12 +230,12 @@ pub(crate) fn variable(pid: u32, name: &str) -> Option<OsString> {
     Some(OsString::from_vec(value.to_vec()))
 }
 
-/// Whether two paths lead to one folder.
+/// Whether two paths refer to the same directory.
 pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
     identity(one).is_some_and(|one| identity(other) == Some(one))
 }
 
-/// What stands at a path: its device and inode.
+/// The device and inode of a path.
 pub(crate) fn identity(path: &Path) -> Option<(u64, u64)> {
     let found = fs::metadata(path).ok()?;
     Some((found.dev(), found.ino()))

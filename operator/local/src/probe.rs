@@ -1,4 +1,4 @@
-//! Probes: what a pod's spec asks, and what follows from the answers.
+//! HTTP probes: their settings, execution and thresholds.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -65,7 +65,7 @@ pub(crate) fn port_of(port: &IntOrString, container: &Container) -> Option<u16> 
     u16::try_from(number).ok()
 }
 
-/// The verdict over a row of answers: it changes only after so many of the same kind in a row.
+/// A probe's state. It changes only when consecutive results reach the threshold.
 #[derive(Clone, Debug)]
 pub(crate) struct Verdict {
     healthy: bool,
@@ -84,7 +84,7 @@ impl Verdict {
         }
     }
 
-    /// Takes an answer in and says what holds now.
+    /// Records a result and returns whether the process is healthy.
     pub fn judge(&mut self, answer: bool) -> bool {
         if answer == self.healthy {
             self.contrary = 0;
@@ -105,7 +105,7 @@ impl Verdict {
     }
 }
 
-/// Asks once: whether a status from 200 to 399 came within the probe's timeout.
+/// Probes once. Success is a status from 200 to 399 within the timeout.
 pub(crate) async fn ask(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
     let target = SocketAddr::from((address, spec.port));
     let asked = async {
@@ -117,8 +117,8 @@ pub(crate) async fn ask(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
             .header(hyper::header::HOST, target.to_string())
             .body(Empty::<Bytes>::new())
             .ok()?;
-        // Both in one task: when the time is over, nothing of the question is left. A connection that is closed after
-        // the answer may be done before the answer is taken.
+        // One task drives both, so a timeout cancels everything. A connection that closes after the response may finish before
+        // the response is read.
         let mut response = std::pin::pin!(sender.send_request(request));
         let response = tokio::select! {
             response = &mut response => response,

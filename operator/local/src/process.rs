@@ -1,4 +1,4 @@
-//! A process of a pod, ours by birth or by adoption.
+//! A pod's process, either spawned or adopted.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -11,14 +11,13 @@ use tokio::io::unix::AsyncFd;
 use crate::launch::{PodFiles, ProcessRecord};
 use crate::start_time::{begun, start_time};
 
-/// A process of a pod. It is held by a descriptor, not by its number, so that a signal never hits a later process that
-/// was given the same number.
+/// A pod's process. It is held by a pidfd, so that a signal never reaches another process that reuses the pid.
 #[derive(Debug)]
 pub(crate) struct Process {
     pid: u32,
     begun: Instant,
     descriptor: AsyncFd<OwnedFd>,
-    /// Ours to reap; an adopted one was left to init when its `up` died.
+    /// Set if we must reap it. An adopted process was reparented to init.
     child: Option<Child>,
 }
 
@@ -29,7 +28,7 @@ pub(crate) enum Exit {
     Code(i32),
     /// By this signal.
     Signal(i32),
-    /// Its parent, an earlier `up`, is gone and with it the news.
+    /// The exit status is unavailable, because an earlier `up` was its parent.
     Unknown,
 }
 
@@ -47,7 +46,7 @@ impl std::fmt::Display for Exit {
 }
 
 impl Process {
-    /// Takes charge of a child just spawned.
+    /// Wraps a child that was just spawned.
     pub fn of_child(child: Child) -> io::Result<Self> {
         let pid = child.id();
         Ok(Self {
@@ -58,8 +57,8 @@ impl Process {
         })
     }
 
-    /// Takes charge of the process that an earlier `up` started for this pod, if it still runs. Waits out a launcher
-    /// that holds the lock and has not written its record yet.
+    /// Adopts the process that an earlier `up` started for this pod, if it still runs. Waits for a launcher that holds the lock
+    /// but has not written its record yet.
     pub async fn adopt(files: &PodFiles) -> io::Result<Option<(Self, ProcessRecord)>> {
         for _ in 0..100 {
             if !files.locked()? {
@@ -73,7 +72,7 @@ impl Process {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         Err(io::Error::other(format!(
-            "{} is locked by a process that is not the one written down; find it with `fuser {0}/lock`",
+            "{} is locked by a process other than the recorded one; find it with `fuser {0}/lock`",
             files.folder().display()
         )))
     }
@@ -86,7 +85,7 @@ impl Process {
             }
             Err(error) => return Err(error),
         };
-        // Compared after the descriptor is open: from here on the number cannot pass to another.
+        // Compared after the pidfd is open, so that pid reuse cannot race with the check.
         let same = start_time(record.pid).is_ok_and(|found| found == record.start_time);
         Ok(same.then_some(Self {
             pid: record.pid,
@@ -106,16 +105,16 @@ impl Process {
         self.pid
     }
 
-    /// Sends a signal; one that is gone already is no error.
+    /// Sends a signal. It is not an error if the process has exited.
     pub fn signal(&self, signal: Signal) {
         let _ = pidfd_send_signal(self.descriptor.get_ref(), signal);
     }
 
-    /// Waits for its end, and reaps it if it is ours. May be dropped and called again.
+    /// Waits for the process to exit, and reaps it if it is our child. Cancel safe.
     pub async fn ended(&mut self) -> Exit {
-        // The descriptor is readable when the process has ended, for anyone who holds it.
+        // A pidfd becomes readable when the process exits, also for a non-parent.
         if self.descriptor.readable().await.is_err() {
-            // Only while the runtime is being shut down; nobody will ask again.
+            // This happens only during runtime shutdown.
             std::future::pending::<()>().await;
         }
         match &mut self.child {

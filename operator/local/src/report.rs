@@ -8,7 +8,7 @@ use crate::store::now;
 /// The annotation that names a pod's process.
 pub const PID_ANNOTATION: &str = "quorate.dev/pid";
 
-/// What a pod's supervisor knows of it.
+/// A pod's status as its supervisor tracks it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Report {
     pub state: ContainerState,
@@ -18,10 +18,10 @@ pub(crate) struct Report {
     pub last: Option<Value>,
 }
 
-/// What the one container does.
+/// The state of the pod's container.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ContainerState {
-    /// It has no process; why, in a word and in words.
+    /// No process is running.
     Waiting {
         reason: &'static str,
         message: String,
@@ -31,7 +31,7 @@ pub(crate) enum ContainerState {
 }
 
 impl Report {
-    /// What an earlier `up` had written: restarts and health.
+    /// Reads the restart count and health that an earlier `up` wrote.
     pub fn read(pod: &Value) -> Self {
         let container = &pod["status"]["containerStatuses"][0];
         let yes = |field: &str| container[field].as_bool().unwrap_or(false);
@@ -108,7 +108,7 @@ impl Report {
     }
 }
 
-/// The condition as it was if its status is the same, else one that changed now.
+/// Keeps the old condition if its status is unchanged; otherwise returns one with a new transition time.
 fn condition(old: &Value, kind: &str, holds: bool) -> Value {
     let status = if holds { "True" } else { "False" };
     let same = old

@@ -1,4 +1,4 @@
-//! The sorts of objects that a host keeps: every kind of its registry, and what these are built of.
+//! The resource types that the host stores: the custom kinds, and the built-in types that they use.
 
 use std::sync::LazyLock;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::host::env;
 
-/// A sort of object.
+/// A resource type.
 pub struct ResourceType {
     /// As `apps/v1`.
     pub api_version: String,
@@ -24,16 +24,16 @@ pub struct ResourceType {
     pub writers: Writers,
     /// What a table of them shows after the name.
     pub columns: Vec<Column>,
-    /// Of a kind of the registry, that kind.
+    /// The kind, for a custom resource.
     pub custom: Option<&'static dyn AnyKind>,
 }
 
-/// Who may write a sort of object.
+/// Who may write objects of a type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writers {
-    /// People create, change and delete it.
+    /// Users create, change and delete them.
     People,
-    /// The host makes it; people may delete it, and it is made anew where it is wanted.
+    /// The host creates them. Users may delete them, and the host recreates those that are needed.
     HostPeopleDelete,
     /// The host alone.
     Host,
@@ -42,7 +42,7 @@ pub enum Writers {
 /// A column of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// Its head.
+    /// Its heading.
     pub name: String,
     /// Where its value is, as the JSONPath of a CRD's printer column (without braces).
     pub path: String,
@@ -59,7 +59,7 @@ impl std::fmt::Debug for ResourceType {
 }
 
 impl ResourceType {
-    /// Whether an object is of this sort, by its `apiVersion` and `kind`.
+    /// Whether an object has this type's `apiVersion` and `kind`.
     pub(crate) fn is_of(&self, object: &Value) -> bool {
         object["apiVersion"] == self.api_version.as_str() && object["kind"] == self.kind.as_str()
     }
@@ -81,7 +81,7 @@ impl ResourceType {
         }
     }
 
-    /// Where a custom resource says how many members it wants, as a path of field names: the `scale` subresource.
+    /// The field path of the replica count, from the `scale` subresource.
     #[must_use]
     pub fn replicas_path(&self) -> Option<Vec<String>> {
         let crd = self.custom?.crd();
@@ -100,7 +100,7 @@ impl ResourceType {
         )
     }
 
-    /// Commands that try a ready resource out at one of its client endpoints.
+    /// Example commands for using a ready resource at one of its client endpoints.
     #[must_use]
     pub fn try_next(&self, resource: &Value, endpoint: &str) -> Vec<String> {
         self.custom
@@ -125,7 +125,7 @@ impl ResourceType {
             .and_then(|desired| desired.undo_patch()))
     }
 
-    /// A custom resource's status without what only somebody who looked can know.
+    /// A custom resource's status without the fields that come from observation.
     pub(crate) fn unlearned(&self, status: &Value) -> Value {
         self.custom
             .map_or_else(|| status.clone(), |kind| kind.unlearned(status))
@@ -163,7 +163,7 @@ fn fill(schema: &JSONSchemaProps, value: &mut Value) {
     }
 }
 
-/// What the kinds' resources are built of, and what people add to them.
+/// The built-in Kubernetes types that the host supports.
 fn built_in() -> [ResourceType; 11] {
     let age = ("Age", ".metadata.creationTimestamp");
     let built_in = |api_version: &str,
@@ -338,24 +338,24 @@ fn custom(kind: &'static dyn AnyKind) -> ResourceType {
     }
 }
 
-/// Every sort of object that a host keeps.
+/// All resource types of a host.
 #[derive(Debug)]
 pub struct Sorts(Vec<ResourceType>);
 
 impl Sorts {
-    /// Those of a host that runs these kinds.
+    /// The types of a host that runs these kinds.
     #[must_use]
     pub fn of(kinds: Registry) -> Self {
         let custom = kinds.iter().map(|kind| custom(*kind));
         Self(custom.chain(built_in()).collect())
     }
 
-    /// Each, the kinds first.
+    /// All types, custom kinds first.
     pub fn iter(&self) -> std::slice::Iter<'_, ResourceType> {
         self.0.iter()
     }
 
-    /// The one that answers to this name: its kind, plural, singular or a short one.
+    /// Finds a type by its kind, plural, singular or short name.
     #[must_use]
     pub fn named(&self, name: &str) -> Option<&ResourceType> {
         let asked = name.to_ascii_lowercase();
@@ -367,14 +367,14 @@ impl Sorts {
         })
     }
 
-    /// The one of an object, by its `apiVersion` and `kind`.
+    /// Finds an object's type by its `apiVersion` and `kind`.
     #[must_use]
     pub fn of_object(&self, object: &Value) -> Option<&ResourceType> {
         self.iter().find(|resource| resource.is_of(object))
     }
 }
 
-/// Those of the kinds that ship, which the commands know.
+/// The resource types for the shipped kinds.
 #[must_use]
 pub fn sorts() -> &'static Sorts {
     static SORTS: LazyLock<Sorts> = LazyLock::new(|| Sorts::of(kinds()));

@@ -1,4 +1,4 @@
-//! The members as one table, whatever their kind.
+//! Table rows for the members and resources of all kinds.
 
 use quorate_wire::{MemberState, MemberStatus, SummaryPair};
 use serde_json::Value;
@@ -19,7 +19,7 @@ pub struct MemberRow {
     pub state: String,
     /// Whether it serves.
     pub ready: bool,
-    /// What it says of itself, in its kind's words; of one that takes no part, why.
+    /// Its kind-specific summary, or the reason why it does not participate.
     pub summary: Vec<SummaryPair>,
     /// How often its process was started again.
     pub restarts: i64,
@@ -104,18 +104,18 @@ fn address(pod: &Value) -> String {
     }
 }
 
-/// A resource, and how it is.
+/// A resource and its readiness.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceRow {
     /// `SINGULAR/NAME`.
     pub resource: String,
     /// Its namespace.
     pub namespace: String,
-    /// Whether it is as its file says.
+    /// Whether it is Ready.
     pub ready: bool,
-    /// Why, in a word.
+    /// The reason of the `Ready` condition.
     pub reason: String,
-    /// Why, in words.
+    /// The message of the `Ready` condition.
     pub message: String,
 }
 
@@ -163,7 +163,7 @@ fn summary(status: Option<&MemberStatus>) -> Vec<SummaryPair> {
     }
 }
 
-/// One that has no vote, and needs none, has something to say of itself all the same.
+/// A member that needs no vote participates even without one.
 fn takes_part(status: &MemberStatus) -> bool {
     match status.state {
         MemberState::Running => true,

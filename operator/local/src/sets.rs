@@ -1,4 +1,4 @@
-//! The controllers of this machine: StatefulSets by the pure model, claims, names, and what nobody owns any more.
+//! The built-in controllers: StatefulSets (from the pure model), claims, DNS names and garbage collection.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,10 +15,10 @@ use crate::node::{CLUSTER_DOMAIN, Node, is_owned_by};
 use crate::state_dir::{Durability, replace_file};
 use crate::store::{ObjectKey, StoreError};
 
-/// The annotation that says where a claim's data lies.
+/// The annotation with the directory of a claim's data.
 pub(crate) const FOLDER: &str = "quorate.dev/folder";
 
-/// One round of everything. What it changes calls for another round, until nothing does.
+/// Runs every controller once. Any change triggers another run.
 pub(crate) fn control(node: &Node) {
     for set in node.store.list("statefulsets", None) {
         if let Err(error) = sync_set(node, &set) {
@@ -29,12 +29,12 @@ pub(crate) fn control(node: &Node) {
         }
     }
     for (key, uid) in node.store.orphans() {
-        // Conflict and not found: it changed under our hands, and the next round sees it as it is.
+        // A conflict or a missing object is a race; the next run sees the new state.
         let _ = node.store.delete(&key, Some(&uid));
     }
     finish_claims(node);
     if let Err(error) = publish_names(node) {
-        node.notify_once(format!("the members' table of names: {error}"));
+        node.notify_once(format!("cannot update the members' hosts file: {error}"));
     }
 }
 
@@ -80,7 +80,7 @@ fn sync_set(node: &Node, object: &Value) -> anyhow::Result<()> {
     }
 }
 
-/// Pods that a StatefulSet of the same name left.
+/// Adopts the pods that a StatefulSet of the same name orphaned.
 fn adopt(node: &Node, namespace: &str, set: &StatefulSet) -> Result<(), StoreError> {
     let mut free = node.store.list("pods", Some(namespace));
     free.retain(|pod| {
@@ -106,7 +106,7 @@ fn adopt(node: &Node, namespace: &str, set: &StatefulSet) -> Result<(), StoreErr
     Ok(())
 }
 
-/// Takes a StatefulSet away and leaves its pods to whoever owns them beside it.
+/// Deletes a StatefulSet and orphans its pods, which keep their other owners.
 pub(crate) fn orphan_set(
     node: &Node,
     namespace: &str,
@@ -123,7 +123,7 @@ pub(crate) fn orphan_set(
             })?;
         }
     }
-    // Its revisions are collected with it; the next one's have the same names, which come from the template.
+    // Its revisions are garbage collected. Its successor's revisions get the same names, which derive from the template.
     let key = ObjectKey::new("statefulsets", namespace, name);
     node.store.remove(&key, Some(uid)).map(drop)
 }
@@ -135,7 +135,7 @@ fn is_race(error: &StoreError) -> bool {
     )
 }
 
-/// Every revision is kept before a pod is made from it.
+/// Stores every revision before a pod is created from it.
 fn keep_revisions(
     node: &Node,
     namespace: &str,
@@ -200,8 +200,7 @@ fn carry_out(node: &Node, namespace: &str, change: Change) -> anyhow::Result<()>
     Ok(())
 }
 
-/// Claims go when no pod uses them any more: first the data, then the object, so that a claim that is gone has left
-/// nothing behind.
+/// Removes terminating claims that no pod uses. The data is deleted before the object, so a removed claim leaves nothing behind.
 fn finish_claims(node: &Node) {
     let claims = node.store.list("persistentvolumeclaims", None);
     let going: Vec<_> = claims

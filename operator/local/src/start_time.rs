@@ -1,4 +1,4 @@
-//! When a process started: with its number, its identity.
+//! A process's start time, which together with its pid identifies it.
 
 use std::fs;
 use std::io;

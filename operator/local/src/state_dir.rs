@@ -1,4 +1,4 @@
-//! The folder in which everything is kept, and the lock that lets one `up` at a time have it.
+//! The state folder's layout, and the lock that admits one `up` at a time.
 //!
 //! ```text
 //! folder.json                  which folder this is, and its format
@@ -33,20 +33,20 @@ pub enum StateDirError {
     InUse {
         /// The folder.
         dir: PathBuf,
-        /// The other `up`, as it wrote itself down.
+        /// The pid from the lock file.
         pid: String,
     },
     /// It moved away while it was in use.
-    #[error("{} was moved, or another folder stands in its place: nothing more is written there; start `quorate up --state-dir` with where it is now", .0.display())]
+    #[error("{} was moved or replaced, so nothing more is written there; run `quorate up --state-dir` with its new path", .0.display())]
     Gone(PathBuf),
     /// A file operation failed.
-    #[error("{what} {}: {source}; see that the folder exists, is yours and has space, or name another with --state-dir", path.display())]
+    #[error("{what} {}: {source}; check that the folder exists, is yours and has free space, or name another with --state-dir", path.display())]
     Io {
         /// What was tried.
         what: &'static str,
         /// On which path.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
     /// The folder's path is too long for a socket in it.
@@ -57,7 +57,7 @@ pub enum StateDirError {
     NoHome,
 }
 
-/// The folder in which everything is kept.
+/// The state folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateDir {
     root: PathBuf,
@@ -82,7 +82,7 @@ pub fn default_state_dir(
 }
 
 impl StateDir {
-    /// The folder, made if it is not there, by its one canonical path: two names of one folder are one folder.
+    /// Opens or creates the folder. Its path is canonicalized, so that aliases compare equal.
     ///
     /// # Errors
     /// When it cannot be made, or is too deep for a socket.
@@ -122,19 +122,19 @@ impl StateDir {
         self.root.join("control.sock")
     }
 
-    /// The table of names for the members.
+    /// The members' hosts file.
     #[must_use]
     pub fn hosts_file(&self) -> PathBuf {
         self.root.join("hosts")
     }
 
-    /// The file that names the folder's addresses.
+    /// The file that records the folder's subnet.
     #[must_use]
     pub fn subnet_file(&self) -> PathBuf {
         self.root.join("subnet")
     }
 
-    /// The file that says which folder this is.
+    /// The file that records the folder's identity and format.
     #[must_use]
     pub fn note(&self) -> PathBuf {
         self.root.join("folder.json")
@@ -179,19 +179,19 @@ impl StateDir {
             .join(format!("{pod}.log"))
     }
 
-    /// What belongs to the Prometheus that follows the members.
+    /// The files of `up --observe`.
     #[must_use]
     pub fn observe(&self) -> PathBuf {
         self.root.join("observe")
     }
 
-    /// Notes of what is broken on purpose.
+    /// Records of injected faults.
     #[must_use]
     pub fn faults(&self) -> PathBuf {
         self.root.join("faults")
     }
 
-    /// Takes the folder for this process, until the result is dropped or the process dies.
+    /// Locks the folder until the result is dropped or the process exits.
     ///
     /// # Errors
     /// When another process has it.
@@ -215,7 +215,7 @@ impl StateDir {
     }
 }
 
-/// The right to supervise a state folder.
+/// The exclusive lock on a state folder.
 #[derive(Debug)]
 pub struct UpLock {
     _file: File,
@@ -233,7 +233,7 @@ pub(crate) fn open_lock(path: &Path) -> Result<File, StateDirError> {
         .map_err(io_error("cannot open", path))
 }
 
-/// Makes a folder and those above it, for the owner's eyes only: volumes and mounted secrets lie there.
+/// Creates a directory and its parents, accessible only to the owner because they hold volumes and Secrets.
 pub(crate) fn make_dir(path: &Path) -> Result<(), StateDirError> {
     fs::DirBuilder::new()
         .recursive(true)
@@ -242,7 +242,7 @@ pub(crate) fn make_dir(path: &Path) -> Result<(), StateDirError> {
         .map_err(io_error("cannot make", path))
 }
 
-/// [`make_dir`], such that the machine's own crash leaves the folders there.
+/// Like [`make_dir`], but durable across a machine crash.
 fn make_durable_dir(path: &Path) -> Result<(), StateDirError> {
     let new: Vec<&Path> = path
         .ancestors()
@@ -255,21 +255,21 @@ fn make_durable_dir(path: &Path) -> Result<(), StateDirError> {
     Ok(())
 }
 
-/// Makes durable which files a folder holds.
+/// Syncs a directory's entries.
 pub(crate) fn sync_dir(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Whether a replaced file must outlive the machine's own crash, or only ours.
+/// Whether a replaced file must survive a machine crash or only a process crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Durability {
     /// Synced, with its folder: identities and decisions.
     Machine,
-    /// Renamed into place: what the next `up` would find out anyway.
+    /// Renamed without a sync: state that the next `up` can rediscover.
     Process,
 }
 
-/// Replaces a file whole: a reader sees the old content or the new.
+/// Replaces a file atomically.
 pub(crate) fn replace_file(
     path: &Path,
     content: &[u8],

@@ -1,5 +1,5 @@
-//! The objects, as an API server keeps them: uid, resourceVersion, generation, preconditions, owners. In memory for
-//! reading, in one JSON file each for the next `up`.
+//! The object store, with API server semantics: uid, resourceVersion, generation, preconditions and owner references. Reads come
+//! from memory; each object is persisted as a JSON file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -23,7 +23,7 @@ pub use object::{ObjectKey, StoreError};
 #[derive(Debug)]
 pub struct Store {
     folder: PathBuf,
-    /// Which folder that was when it was opened.
+    /// The folder's device and inode when it was opened.
     identity: Option<(u64, u64)>,
     pub(crate) sorts: &'static Sorts,
     words: Vec<String>,
@@ -35,13 +35,13 @@ pub struct Store {
 struct State {
     objects: BTreeMap<ObjectKey, Value>,
     version: u64,
-    /// Objects that were there and whose file is damaged: they have their identity in what they own.
+    /// Objects whose file is damaged. Their uid survives in their dependents' owner references.
     lost: BTreeSet<ObjectKey>,
     trouble: Option<String>,
 }
 
 impl Store {
-    /// Reads what an earlier `up` kept of these sorts. What a damaged file held is lost, and [`Store::words`] says so.
+    /// Loads the stored objects of these types. Objects in damaged files are lost and reported by [`Store::load_warnings`].
     ///
     /// # Errors
     /// When the folder itself cannot be used.
@@ -63,12 +63,12 @@ impl Store {
         })
     }
 
-    /// What people should hear of what was found on disk.
+    /// Warnings from loading the files.
     pub fn words(&self) -> &[String] {
         &self.words
     }
 
-    /// Fails when the folder is no longer where it was: what is written to its path may go into another's data.
+    /// Fails if the folder has moved, because writes to the old path could corrupt another folder.
     pub(crate) fn check_place(&self) -> Result<(), StateDirError> {
         if self.identity.is_some() && identity(&self.folder) == self.identity {
             return Ok(());
@@ -77,7 +77,7 @@ impl Store {
         Err(StateDirError::Gone(root.to_owned()))
     }
 
-    /// Something to wait on for the next change of anything.
+    /// A receiver that is notified of every change.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
     }
@@ -87,7 +87,7 @@ impl Store {
         self.lock().objects.get(key).cloned()
     }
 
-    /// One object in its own type; none also when it does not parse, which only a foreign hand could bring about.
+    /// One typed object. `None` also if it does not parse, which only an external edit can cause.
     pub fn get_as<T: DeserializeOwned>(
         &self,
         plural: &str,
@@ -97,7 +97,7 @@ impl Store {
         serde_json::from_value(self.get(&ObjectKey::new(plural, namespace, name))?).ok()
     }
 
-    /// All objects of a sort, by namespace and name.
+    /// All objects of a type, ordered by namespace and name.
     pub fn list(&self, plural: &str, namespace: Option<&str>) -> Vec<Value> {
         let state = self.lock();
         let of_sort = state
@@ -117,17 +117,17 @@ impl Store {
             .collect()
     }
 
-    /// The version of the whole, as a list carries it.
+    /// The store's resourceVersion, as a list reports it.
     pub fn version(&self) -> u64 {
         self.lock().version
     }
 
-    /// Why the latest change could not be kept on disk, if that is so: what is shown may be old then.
+    /// The error if the latest change could not be persisted. Objects may then be stale.
     pub fn trouble(&self) -> Option<String> {
         self.lock().trouble.clone()
     }
 
-    /// Adds an object, with identity and version.
+    /// Creates an object and assigns its uid and resourceVersion.
     pub fn create(&self, plural: &str, mut object: Value) -> Result<Value, StoreError> {
         let key = ObjectKey::of(plural, &object)?;
         let mut state = self.lock();
@@ -220,8 +220,8 @@ impl Store {
         self.keep(&mut state, key.clone(), object)
     }
 
-    /// Says that an object shall go: a pod when its process has ended, a claim when no pod uses it, everything else
-    /// at once.
+    /// Requests deletion. A pod is removed when its process has exited, a claim when no pod uses it, and any other object at
+    /// once.
     pub fn delete(&self, key: &ObjectKey, uid: Option<&str>) -> Result<(), StoreError> {
         if !matches!(key.plural.as_str(), "pods" | "persistentvolumeclaims") {
             return self.remove(key, uid);
@@ -234,7 +234,7 @@ impl Store {
         Ok(())
     }
 
-    /// Takes an object out.
+    /// Removes an object immediately.
     pub fn remove(&self, key: &ObjectKey, uid: Option<&str>) -> Result<(), StoreError> {
         let mut state = self.lock();
         let old = state
@@ -259,8 +259,7 @@ impl Store {
         Ok(())
     }
 
-    /// The objects all of whose owners are gone. An owner whose file is damaged is not gone, nor is one of a kind that
-    /// is not known here.
+    /// The objects whose owners are all deleted. An owner with a damaged file or an unknown type does not count as deleted.
     pub fn orphans(&self) -> Vec<(ObjectKey, String)> {
         let state = self.lock();
         let alive: BTreeSet<&str> = state
@@ -319,13 +318,13 @@ impl Store {
             .check_place()
             .and_then(|()| replace_json(&self.file(&key), &object, durability));
         state.trouble = kept.as_ref().err().map(ToString::to_string);
-        // On a full disk, too, people are shown the processes as they are.
+        // Pod status must stay current in memory even on a full disk.
         if !transient {
             kept?;
         }
         state.version = version;
         if state.lost.remove(&key) {
-            // It only says what is true no more.
+            // The quarantined file is now obsolete.
             let _ = fs::remove_file(load::set_aside(&self.file(&key)));
         }
         state.objects.insert(key, object.clone());
@@ -341,13 +340,13 @@ impl Store {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Every change is made of whole steps; a panic in between leaves nothing half done.
+        // Every update leaves the state consistent, so a poisoned lock is safe to use.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl State {
-    /// The identity of an object whose file is damaged, as those that it owns name it.
+    /// Recovers the uid of an object with a damaged file from its dependents' owner references.
     fn uid_of_lost(&self, lost: &ObjectKey, sorts: &Sorts) -> Option<String> {
         let beside = self
             .objects
@@ -395,7 +394,7 @@ fn without(object: &Value, fields: &[&str]) -> Value {
     object
 }
 
-/// Grows by the clock, so that versions of objects that are gone do not come again after a restart.
+/// Follows the clock, so that the versions of deleted objects are not reused after a restart.
 fn next_version(last: u64) -> u64 {
     u64::try_from(Timestamp::now().as_microsecond())
         .unwrap_or(0)

@@ -1,4 +1,4 @@
-//! One pod: its process is kept running until the pod is deleted or `up` ends.
+//! The pod supervisor: keeps a pod's process running until the pod is deleted or `up` exits.
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ use crate::report::{ContainerState, Report};
 use crate::state_dir::StateDir;
 use crate::store::{ObjectKey, now};
 
-/// Why a pod is no longer to be kept running.
+/// Why a pod's process must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
     /// The pod is being deleted, or is gone.
@@ -54,7 +54,7 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
-    /// Takes charge of a pod; `None` when its object is no pod.
+    /// Creates the supervisor of a pod; `None` if the object does not parse as one.
     pub fn new(
         node: &Arc<Node>,
         key: ObjectKey,
@@ -76,7 +76,7 @@ impl Supervisor {
         })
     }
 
-    /// Keeps the pod's process running until it is ordered otherwise.
+    /// Keeps the pod's process running until it must stop.
     pub async fn supervise(mut self) {
         let mut adopted = self.adopt().await;
         loop {
@@ -114,14 +114,13 @@ impl Supervisor {
         }
     }
 
-    /// The process that an earlier `up` left behind, with what it should be. One that belongs to an earlier pod of the
-    /// same name is ended.
+    /// Adopts the process that an earlier `up` left running. A process of an earlier pod with the same name is stopped.
     async fn adopt(&mut self) -> Option<(Process, Blueprint)> {
         let (mut process, record) = loop {
             match Process::adopt(&self.files).await {
                 Ok(Some(found)) => break found,
                 Ok(None) => {
-                    // A record without a process: it died while nobody watched.
+                    // The process exited while no `up` was running.
                     if self
                         .files
                         .read_record()
@@ -141,11 +140,11 @@ impl Supervisor {
         };
         if !self.started_here(&record) {
             self.node.notify(format!(
-                "{} runs as process {} with paths or an address that are no longer this folder's: stopped and started anew",
+                "{} runs as process {} with paths or an address that no longer belong to this folder: killed and restarted",
                 self.key.name,
                 process.pid()
             ));
-            // Asked to end, it would first write what it holds, by its old paths: into whatever stands there now.
+            // A graceful shutdown would flush to the old paths, which may now belong to another folder.
             process.signal(Signal::KILL);
             process.ended().await;
             return None;
@@ -171,7 +170,7 @@ impl Supervisor {
             }
             Err(error) => {
                 self.node.notify(format!(
-                    "{} runs as process {} and cannot be kept: {error}",
+                    "{} runs as process {} and cannot be adopted: {error}",
                     self.key.name,
                     process.pid()
                 ));
@@ -181,8 +180,7 @@ impl Supervisor {
         }
     }
 
-    /// Whether what the process was started with still leads into this folder. Where the folder moved it goes on
-    /// writing to the old path, where another folder may stand by now.
+    /// Whether the process's paths and address still belong to this folder. After a move it keeps writing to the old path.
     fn started_here(&self, record: &ProcessRecord) -> bool {
         let place = record.place.clone();
         let place = place.or_else(|| self.place_from_environment(record.pid));
@@ -237,7 +235,7 @@ impl Supervisor {
         Ok((process, blueprint))
     }
 
-    /// Watches a running process until it ends, by itself or because it must; `None` when it ended by order.
+    /// Monitors a process until it exits. Returns `None` if it was told to stop.
     async fn keep(
         &mut self,
         mut process: Process,
@@ -274,7 +272,7 @@ impl Supervisor {
         }
     }
 
-    /// SIGTERM; SIGKILL when the grace period is over or `up` was told twice to end.
+    /// Sends SIGTERM, then SIGKILL after the grace period or when `up` is interrupted again.
     async fn terminate(&mut self, process: &mut Process) -> Exit {
         let mut run = self.run.clone();
         let grace = grace(&self.pod);
@@ -340,7 +338,7 @@ impl Supervisor {
     }
 
     fn write_report(&self) {
-        // A pod that is gone has no status; one that cannot be written is written at the next change.
+        // Errors are ignored: the pod is deleted, or the next change writes the status again.
         let _ = self
             .node
             .store
@@ -362,7 +360,7 @@ impl Supervisor {
             ),
             Order::Delete => {
                 let _ = std::fs::remove_dir_all(self.files.folder().join("mounts"));
-                // Conflict and not found: it is another pod by now, or gone.
+                // A conflict or a missing object means that the pod was replaced or deleted.
                 let _ = self.node.store.remove(&self.key, Some(&self.uid));
             }
         }
@@ -400,7 +398,7 @@ impl Supervisor {
         }
     }
 
-    /// Mounted ConfigMaps and Secrets follow their objects, as they do in a cluster.
+    /// Updates mounted ConfigMaps and Secrets, as the kubelet does.
     fn refresh_mounts(&self) {
         if self.node.store.check_place().is_err() {
             return;
@@ -419,7 +417,8 @@ fn ports_are_free(blueprint: &Blueprint) -> Result<(), String> {
     for (name, port) in &blueprint.ports {
         if let Err(error) = std::net::TcpListener::bind((blueprint.address, *port)) {
             return Err(format!(
-                "port {port} ({name}) of {} cannot be used: {error}; find who has it with `ss -ltnp 'sport = :{port}'`",
+                "port {port} ({name}) of {} cannot be used: {error}; find the process that uses it with `ss -ltnp 'sport = \
+                 :{port}'`",
                 blueprint.address
             ));
         }

@@ -1,4 +1,4 @@
-//! `quorate up`: takes a state folder, and runs what is in it.
+//! `quorate up`: locks a state folder and runs its resources.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
@@ -24,20 +24,20 @@ use crate::sets::FOLDER;
 use crate::state_dir::{StateDir, UpLock, io_error};
 use crate::store::{ObjectKey, StoreError, now};
 
-/// How often the logs' sizes are looked at.
+/// How often log sizes are checked.
 const ROTATE_EVERY: Duration = Duration::from_secs(5);
 
 /// What `up` is started with.
 #[derive(Debug)]
 pub struct Options {
-    /// The kinds that it runs, and what these are built of.
+    /// The resource types that it serves.
     pub sorts: &'static Sorts,
-    /// Where everything is kept.
+    /// The state folder.
     pub dir: StateDir,
-    /// Which binaries images stand for.
+    /// The mapping from images to binaries.
     pub images: Images,
-    /// The program and arguments that start the launcher; a pod's folder is added as the last argument, and the
-    /// program must hand it to [`crate::become_member`].
+    /// The command that starts the launcher. A pod's folder is appended as the last argument, which the program must pass to
+    /// [`crate::exec_member`].
     pub launcher: Vec<PathBuf>,
     /// Documents to apply before anything is started.
     pub documents: Vec<Value>,
@@ -45,7 +45,7 @@ pub struct Options {
     pub allow_copy: bool,
 }
 
-/// A running `up`. When it is dropped without [`Up::end`], the members live on.
+/// A running `up`. If it is dropped without [`Up::shut_down`], the members keep running.
 #[derive(Debug)]
 pub struct Up {
     node: Arc<Node>,
@@ -57,8 +57,7 @@ pub struct Up {
 }
 
 impl Up {
-    /// Takes the folder, applies the documents and begins to run everything. What people should hear of arrives at
-    /// the receiver.
+    /// Locks the folder, applies the documents and starts everything. The receiver gets notices for the user.
     ///
     /// # Errors
     /// When the folder is in use or cannot be used, or no document is valid; then nothing was started.
@@ -67,7 +66,7 @@ impl Up {
         Self::start_under(lock, options)
     }
 
-    /// The same, for who has taken the folder already.
+    /// Like [`Up::start`], for a caller that already holds the lock.
     ///
     /// # Errors
     /// When the folder cannot be used, or no document is valid; then nothing was started.
@@ -94,7 +93,7 @@ impl Up {
         match origin {
             Origin::Unchanged => {}
             Origin::Moved(before) => node.notify(format!(
-                "{root} was at {} before: it goes on where it is now",
+                "{root} was at {} before: continuing at the new path",
                 before.display()
             )),
             Origin::Restored(original) => node.notify(format!(
@@ -142,15 +141,15 @@ impl Up {
         &self.node
     }
 
-    /// Begins to end: members get SIGTERM and their grace periods; with [`Run::Kill`] no grace.
+    /// Starts the shutdown. Members get SIGTERM and their grace periods, or are killed with [`RunMode::Kill`].
     pub fn order(&self, run: Run) {
         self.run.send_replace(run);
     }
 
-    /// Waits until every member's process has ended, after [`Up::order`].
+    /// Waits until all members have exited, after [`Up::shut_down`].
     ///
     /// # Errors
-    /// When the operator itself broke.
+    /// If the operator task panicked.
     pub async fn ended(&mut self) -> anyhow::Result<()> {
         (&mut self.operator).await?;
         if self.gone().is_none() {
@@ -159,16 +158,15 @@ impl Up {
         Ok(())
     }
 
-    /// Says so when the folder is no longer where it was. Its members must end at once then, without a word more to disk:
-    /// they know their files by its old path.
+    /// An error if the folder has moved. Members must then be killed at once, because they would write to the old path.
     #[must_use]
     pub fn gone(&self) -> Option<String> {
         let gone = self.node.store.check_place().err();
         gone.map(|error| error.to_string())
     }
 
-    /// Why nothing will serve, if that is so: not one pod is Ready, and one waits for what will not come by itself (a
-    /// binary, a port). A Secret may yet be applied.
+    /// An error if no pod is Ready and one is blocked permanently, by a missing binary or a used port. A missing Secret does not
+    /// count, because it can still be applied.
     #[must_use]
     pub fn hopeless(&self) -> Option<String> {
         let pods = self.node.store.list("pods", None);
@@ -195,7 +193,7 @@ impl Drop for Up {
     }
 }
 
-/// Applies each document, and says what became of it; the reasons of those that are refused.
+/// Applies each document and reports the result. Returns the errors of the rejected ones.
 fn admit(node: &Node, documents: &[Value]) -> Vec<String> {
     let mut refused = Vec::new();
     for document in documents {
@@ -224,7 +222,7 @@ fn admit(node: &Node, documents: &[Value]) -> Vec<String> {
     refused
 }
 
-/// Takes back what an earlier `up` had observed: nobody has looked since, and members may have ended meanwhile.
+/// Clears the status that an earlier `up` observed, because members may have exited since.
 fn unlearn(node: &Node) -> Result<(), StoreError> {
     for (sort, resource) in node.resources() {
         let key = ObjectKey::of(&sort.plural, &resource)?;
@@ -237,7 +235,7 @@ fn unlearn(node: &Node) -> Result<(), StoreError> {
                 for condition in conditions.into_iter().flatten() {
                     condition["status"] = json!("Unknown");
                     condition["reason"] = json!("NotObserved");
-                    condition["message"] = json!("`quorate up` has begun and not looked yet");
+                    condition["message"] = json!("`quorate up` has just started and has not observed the resource yet");
                     condition["lastTransitionTime"] = json!(now());
                 }
             }
@@ -255,7 +253,7 @@ fn unlearn(node: &Node) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Says of every pod and claim where it is today: the folder may have moved, and others may have its addresses by now.
+/// Updates the paths of claims and the addresses of pods. The folder may have moved or lost its subnet.
 fn place(node: &Node) -> anyhow::Result<()> {
     for claim in node.store.list("persistentvolumeclaims", None) {
         let key = ObjectKey::of("persistentvolumeclaims", &claim)?;
@@ -274,7 +272,7 @@ fn place(node: &Node) -> anyhow::Result<()> {
         }
         let address = node.assign_address(&key.namespace, &key.name)?;
         node.notify(format!(
-            "{}: {before} is another folder's by now: it has {address}",
+            "{}: {before} now belongs to another folder; the new address is {address}",
             key.name
         ));
         node.store.edit(&key, None, None, |pod| {
@@ -287,7 +285,7 @@ fn place(node: &Node) -> anyhow::Result<()> {
 
 fn listen(dir: &StateDir) -> anyhow::Result<UnixListener> {
     let path = dir.control_socket();
-    // We hold the folder's lock: a socket that is there was left by an `up` that is no more.
+    // We hold the folder's lock, so an existing socket is stale.
     let _ = std::fs::remove_file(&path);
     let listener = UnixListener::bind(&path).map_err(io_error("cannot listen on", &path))?;
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))
@@ -303,7 +301,7 @@ async fn rotate_logs(node: Arc<Node>) {
                 continue;
             };
             if let Err(error) = rotate(node.pod_files(&key).log()) {
-                node.notify_once(format!("{}: its log cannot be cut: {error}", key.name));
+                node.notify_once(format!("{}: cannot rotate its log: {error}", key.name));
             }
         }
     }

@@ -1,7 +1,6 @@
-//! The host runs the kinds that it is given: here those that are for tests. A member's process only sleeps; this program
-//! answers at its address, from members made by hand.
+//! Runs the test kinds on the embedded host. Member processes only sleep; this test serves fake members at their addresses.
 //!
-//! The host starts this program again to launch its members, so that it has a `main` of its own.
+//! The host re-executes this binary as the launcher, so the test has its own `main`.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -28,7 +27,7 @@ use tokio::task::JoinSet;
 
 const LAUNCH: &str = "launch";
 
-/// Every resource has it.
+/// The name of every resource.
 const NAME: &str = "demo";
 
 /// Longer than any machine needs.
@@ -107,15 +106,15 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// The members of a resource, shared with what answers for them.
+/// The fake members of a resource, shared with their HTTP servers.
 type Shared = Arc<Mutex<Members>>;
 
-/// The members of all.
+/// The fake members of all resources.
 #[derive(Default)]
 struct World {
     /// By the name that marks the objects of their kind.
     members: BTreeMap<&'static str, Shared>,
-    /// The UIDs of pods that run, by name, and what answers for each.
+    /// The UID and HTTP servers of each running pod, by name.
     serving: BTreeMap<String, (String, JoinSet<()>)>,
 }
 
@@ -145,7 +144,7 @@ impl World {
         }
     }
 
-    /// Members begin and end with the processes of their pods, and time goes on for their group.
+    /// Starts and stops fake members to match the pods' processes, and advances their group's clock.
     async fn step(&mut self, node: &Node, kind: &'static dyn AnyKind) {
         let members = self.members.entry(kind.marks().app).or_insert_with(|| {
             let resource = node.store.get(&key(kind)).unwrap();
@@ -198,7 +197,7 @@ fn running(node: &Node, kind: &dyn AnyKind) -> BTreeMap<String, Value> {
     named.collect()
 }
 
-/// Answers for a member until the set is dropped.
+/// Serves a fake member until the set is dropped.
 async fn serve(members: &Shared, pod: &str, address: IpAddr) -> JoinSet<()> {
     let mut answers = JoinSet::new();
     for port in PORTS {

@@ -1,7 +1,7 @@
-//! Requests that bring one object to what it should be, by server-side apply.
+//! Creates and updates one object with server-side apply.
 //!
-//! An object is made by POST, since an apply would take a foreign object of the same name over, and from then on
-//! applied with its UID.
+//! An object is created with POST, because an apply would take over a foreign object of the same name. Later applies carry its
+//! UID.
 
 use kube::api::{
     Api, ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams, PostParams,
@@ -13,15 +13,15 @@ use serde_json::{Value, json};
 
 use crate::OBJECTS;
 
-/// How often something may come between the creation of an object and that its fields are made ours.
+/// How often taking over the fields of a new object is attempted on conflicts.
 const ADOPTIONS: usize = 3;
 
 /// The requests for one object.
 pub(crate) struct Applier {
     api: Api<DynamicObject>,
-    /// Of the object.
+    /// The object's kind.
     pub kind: &'static str,
-    /// Of the object.
+    /// The object's name.
     pub name: String,
 }
 
@@ -44,7 +44,7 @@ impl Applier {
         }
     }
 
-    /// None when an object of the name exists.
+    /// Creates the object. Returns `None` if it already exists.
     pub async fn create(&self, object: &Value) -> Result<Option<Value>, Failure> {
         let object: DynamicObject = serde_json::from_value(object.clone())
             .map_err(|error| Failure::Unavailable(error.to_string()))?;
@@ -59,8 +59,8 @@ impl Applier {
         }
     }
 
-    /// Also where another comes between at once, as the controllers do that write into its status: to fail here would be
-    /// to forget why it was made.
+    /// Retries on conflicts, which controllers cause by writing the status at once. Failing here would lose the reason for the
+    /// creation.
     async fn adopt_made(&self, mut made: Value) -> Result<Value, Failure> {
         for _ in 0..ADOPTIONS {
             match self.adopt(&made).await {
@@ -73,7 +73,7 @@ impl Applier {
         self.adopt(&made).await
     }
 
-    /// As it is now, by a list of one: the right to `get` objects by name is asked for nowhere else.
+    /// Reads the live object with a list request, so that the operator needs no `get` permission.
     pub async fn read(&self) -> Result<Option<Value>, Failure> {
         let params = ListParams::default().fields(&format!("metadata.name={}", self.name));
         let found = self.api.list(&params).await;
@@ -82,18 +82,18 @@ impl Applier {
             return Ok(None);
         };
         let mut value = self.value(object)?;
-        // A list leaves out of its items what it says once of them all.
+        // List items omit `apiVersion` and `kind`.
         value["kind"] = json!(self.kind);
         Ok(Some(value))
     }
 
-    /// What would come of applying that; none where it cannot stand beside what another hand did.
+    /// The result of a server-side dry run; `None` if an external change makes the apply invalid.
     pub async fn try_out(
         &self,
         mut applied: Value,
         living: &Value,
     ) -> Result<Option<Object>, Failure> {
-        // Of the very object that was compared.
+        // Only for the exact object that was compared.
         applied["metadata"]["resourceVersion"] = living["metadata"]["resourceVersion"].clone();
         let params = PatchParams::apply(OBJECTS).force().dry_run();
         match self.patch(applied, living, params).await {
@@ -103,10 +103,10 @@ impl Applier {
         }
     }
 
-    /// Applies what is wanted to the living object.
+    /// Applies the desired state to the live object.
     pub async fn change(&self, wanted: &Value, living: &Value) -> Result<Value, Failure> {
         let apply = || PatchParams::apply(OBJECTS).force();
-        // An operator that was killed right after it made the object left it half its own.
+        // An operator that was killed right after creating the object has not converted its managed fields.
         let living = self.adopt(living).await?;
         let mut applied = self.patch(wanted.clone(), &living, apply()).await;
         if let Err(Error::Api(refused)) = &applied
@@ -141,15 +141,15 @@ impl Applier {
             .await
     }
 
-    /// Makes the fields that we created those of an apply: else a field that is not wanted any more would stay, being
-    /// also that of the creation.
+    /// Converts our managed fields from the create into an apply entry. Otherwise a field that we stop applying would remain,
+    /// still owned by the create.
     async fn adopt(&self, made: &Value) -> Result<Value, Failure> {
         let Some(at) = created_by_us(made) else {
             return Ok(made.clone());
         };
         let mut managed = made["metadata"]["managedFields"].clone();
         match managed.as_array_mut() {
-            // What a reset wrote is about to be applied too.
+            // The fields that a reset wrote are about to be applied too.
             Some(entries) if entries.iter().any(is_our_apply) => drop(entries.remove(at)),
             _ => managed[at]["operation"] = json!("Apply"),
         }
@@ -169,7 +169,7 @@ impl Applier {
         self.value(adopted.map_err(|error| self.failure(error))?)
     }
 
-    /// As its kind has it.
+    /// Parses the JSON into a typed object.
     pub fn object(&self, object: Value) -> Result<Object, Failure> {
         let (kind, name) = (self.kind, &self.name);
         Object::of(object)
@@ -180,7 +180,7 @@ impl Applier {
         serde_json::to_value(object).map_err(|error| Failure::Unavailable(error.to_string()))
     }
 
-    /// It changed while it was looked at.
+    /// The failure for a concurrent change.
     pub fn conflict(&self) -> Failure {
         Failure::Conflict(format!("{} {}", self.kind, self.name))
     }
@@ -190,16 +190,16 @@ impl Applier {
     }
 }
 
-/// A merge patch for an object on which another hand has left what cannot stand beside what is wanted: an apply keeps
-/// what others added to a list, or set where ours excludes it. This one makes our lists whole, takes the fields that
-/// others set away, and forgets whose they were, so that an apply can follow.
+/// A merge patch that undoes external changes which make our apply invalid. An apply keeps foreign list items and mutually
+/// exclusive fields. This patch replaces our lists, removes foreign fields and clears their ownership, so that an apply can
+/// follow.
 fn reset(wanted: &Value, living: &Value) -> Option<Value> {
     let managed = living["metadata"]["managedFields"].as_array()?;
     let foreign: Vec<&Value> = managed
         .iter()
         .filter(|entry| entry["manager"] != OBJECTS && entry["subresource"].is_null())
         .collect();
-    // Without an entry the next apply would share every field with a manager that is nobody, for ever.
+    // With no entry, the next apply would share every field with a placeholder manager forever.
     if foreign.is_empty() || !managed.iter().any(is_our_apply) {
         return None;
     }
@@ -225,7 +225,7 @@ fn is_our_apply(entry: &Value) -> bool {
     entry["manager"] == OBJECTS && entry["operation"] == "Apply"
 }
 
-/// Where in the managed fields the ones stand that we created.
+/// The index of the `managedFields` entry from our create request.
 pub(crate) fn created_by_us(object: &Value) -> Option<usize> {
     let managed = object["metadata"]["managedFields"].as_array()?;
     managed
@@ -233,7 +233,7 @@ pub(crate) fn created_by_us(object: &Value) -> Option<usize> {
         .position(|entry| entry["manager"] == OBJECTS && entry["operation"] == "Update")
 }
 
-/// What an error of the API server means to the engine.
+/// Converts an API error to the engine's failure type.
 pub(crate) fn failure(what: &str, error: Error) -> Failure {
     match error {
         Error::Api(status) if status.is_conflict() || status.is_not_found() => {

@@ -1,4 +1,4 @@
-//! What the API server has, kept at hand by watches: every resource, and everything that was made for one.
+//! Informer caches of all resources and the objects that they own.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -29,10 +29,10 @@ use serde::de::DeserializeOwned;
 use crate::neighbours::Neighbours;
 use crate::packed::{Owner, Packed};
 
-/// What everything that we made has; claims and pods too.
+/// Selects all objects that the operator manages, including claims and pods.
 const OURS: &str = "app.kubernetes.io/managed-by=quorate";
 
-/// Resources of which something changed.
+/// A stream of the resources whose objects changed.
 pub(crate) type Touched = SelectAll<Pin<Box<dyn Stream<Item = Owner> + Send>>>;
 
 /// The caches of what resources own.
@@ -46,15 +46,15 @@ pub(crate) struct Caches {
     pub services: Cache<Service>,
     pub network_policies: Cache<NetworkPolicy>,
     pub budgets: Cache<PodDisruptionBudget>,
-    /// Only where the API server knows of them. Nobody waits until this one is filled.
+    /// Present only if the CRD is installed. Startup does not wait for it to sync.
     pub rules: Option<Cache<PrometheusRule>>,
-    /// The same of these.
+    /// Optional, like `rules`.
     pub analyses: Option<Cache<AnalysisRun>>,
 }
 
 impl Caches {
-    /// Fills and keeps the caches for as long as the stream is polled, which names the resources whose objects
-    /// changed or went.
+    /// Starts the caches. They are updated while the returned stream is polled; it yields the owners of changed or deleted
+    /// objects.
     pub fn keep(
         client: &Client,
         namespace: Option<&str>,
@@ -81,9 +81,9 @@ impl Caches {
         (caches, touched)
     }
 
-    /// Waits until each cache was filled once.
+    /// Waits for each cache's initial sync.
     pub async fn filled(&self) {
-        // A writer that is gone ends the operator elsewhere.
+        // A dropped writer stops the operator elsewhere.
         let _ = futures::join!(
             self.stateful_sets.store.wait_until_ready(),
             self.pods.store.wait_until_ready(),
@@ -131,7 +131,7 @@ impl Caches {
         }
     }
 
-    /// The cached object of this kind and name, but for StatefulSets.
+    /// The cached object of this kind and name, except StatefulSets.
     pub fn object(&self, kind: &str, key: &Key) -> Option<Object> {
         match kind {
             "ServiceAccount" => self.service_accounts.get(key).map(Object::ServiceAccount),
@@ -144,7 +144,7 @@ impl Caches {
         }
     }
 
-    /// Everything that belongs to a resource, but for StatefulSets.
+    /// All objects of a resource, except StatefulSets.
     pub fn objects(&self, key: &Owner) -> Vec<Object> {
         let service_accounts = self.service_accounts.of(key).map(Object::ServiceAccount);
         let config_maps = self.config_maps.of(key).map(Object::ConfigMap);
@@ -160,8 +160,7 @@ impl Caches {
     }
 }
 
-/// The objects of a kind. Those of an instance are found by an index: to look through all of them for each resource
-/// would take time with the square of their number.
+/// The cache of one object kind, indexed by owner. Scanning it for each resource would take quadratic time.
 #[derive(Clone, Debug)]
 pub(crate) struct Cache<K> {
     store: Store<Packed>,
@@ -207,8 +206,8 @@ impl<K: DeserializeOwned> Cache<K> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Follows the store, which has seen the event already. What a list begins to tell is known here before it is there:
-    /// when the store first says that it is filled, nothing may be missing.
+    /// Updates the index after the store has seen the event. Listed objects are indexed before the store shows them, so the index
+    /// is complete when the store reports that it is synced.
     fn index(&self, event: &Event<Packed>) {
         let mut names = self.names();
         match event {
@@ -218,7 +217,7 @@ impl<K: DeserializeOwned> Cache<K> {
                     names.remove(&entry);
                 }
             }
-            // What went while nobody watched is told by nothing but its absence.
+            // A deletion during a watch gap shows only as an absence from the new list.
             Event::InitDone => {
                 let objects = self.store.state();
                 *names = objects.iter().filter_map(|object| entry(object)).collect();
@@ -228,7 +227,7 @@ impl<K: DeserializeOwned> Cache<K> {
     }
 }
 
-/// Resources, each with the name of an object of its.
+/// Pairs of a resource and the name of one of its objects.
 type Names = BTreeSet<(Owner, String)>;
 
 fn entry(object: &Packed) -> Option<(Owner, String)> {
@@ -245,7 +244,7 @@ fn pack<K: Resource + Serialize>(event: Event<K>) -> Event<Packed> {
     }
 }
 
-/// Without who set which field: half of a pod, and asked for only of what we apply ourselves.
+/// Drops `managedFields`, which are half of a pod's size and needed only for objects that we apply.
 fn lean<K: Resource>(object: &mut K) {
     object.meta_mut().managed_fields = None;
 }
@@ -281,7 +280,7 @@ where
     cache
 }
 
-/// The cache of a kind's resources, and a stream of those that changed, which keeps it.
+/// The cache of a kind's resources, and a stream of changed keys that drives it.
 pub(crate) fn resources(
     client: &Client,
     namespace: Option<&str>,
@@ -315,7 +314,7 @@ pub(crate) fn all_of(
     }
 }
 
-/// How the API server calls a kind.
+/// The kind's API group, version and plural.
 pub(crate) fn api_resource(kind: &dyn AnyKind) -> ApiResource {
     let names = kind.names();
     let (group, version) = names.api_version.split_once('/').unwrap_or_default();
@@ -381,7 +380,7 @@ mod tests {
             (vec!["x-0".into(), "x-1".into()], vec!["y-0".into()])
         );
         let of_another_kind = cache.of(&owner("other", "x")).count();
-        assert_eq!(of_another_kind, 0, "two kinds may call theirs the same");
+        assert_eq!(of_another_kind, 0, "resources of different kinds may share a name");
         see(Event::Delete(pod("x-0", "x")));
         see(Event::Apply(pod("y-0", "x")));
         assert_eq!(
@@ -389,7 +388,7 @@ mod tests {
             (vec!["x-1".into(), "y-0".into()], vec![])
         );
 
-        // A new list: until its end the old holds, and what it does not name has gone.
+        // A relist: the old state holds until it ends, and objects that it omits are deleted.
         see(Event::Init);
         see(Event::InitApply(pod("x-2", "x")));
         assert_eq!(of("x"), ["x-1", "y-0"]);

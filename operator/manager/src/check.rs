@@ -1,4 +1,4 @@
-//! What an installation may lack: the definitions, which are installed by themselves, or the right to see what they define.
+//! `--check`: verifies that the CRDs are installed and that the operator may list their resources.
 
 use anyhow::{Context, bail};
 use kube::api::ListParams;
@@ -7,7 +7,7 @@ use quorate_plan::Registry;
 
 use crate::caches::{all_of, api_resource};
 
-/// Asks for one resource of each kind.
+/// Lists one resource of each kind.
 pub(crate) async fn check(
     namespace: Option<&str>,
     kinds: Registry,
@@ -17,7 +17,7 @@ pub(crate) async fn check(
         let plural = &kind.names().plural;
         let resources = all_of(client, namespace, &api_resource(*kind));
         match resources.list(&ListParams::default().limit(1)).await {
-            Ok(_) => tracing::info!("{plural} can be worked on"),
+            Ok(_) => tracing::info!("{plural} can be listed"),
             Err(Error::Api(status)) if status.is_not_found() => {
                 bail!(
                     "the API server does not know {plural}: install charts/quorate-crds, or apply crds/"

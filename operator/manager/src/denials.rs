@@ -1,4 +1,4 @@
-//! Why a StatefulSet's controller cannot make a pod: it tells nobody but by an event.
+//! Finds out why the StatefulSet controller cannot create a pod, which it reports only in events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use kube::{Api, Client};
 use quorate_engine::Key;
 use tokio::time::Instant;
 
-/// A controller that is not hindered makes pods in less.
+/// A healthy controller creates pods faster than this.
 const PATIENCE: Duration = Duration::from_secs(3);
 /// The interval between two reads of the events grows between these bounds while pods stay missing.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_INTERVAL: Duration = Duration::from_mins(5);
 
-/// What was found out for one resource.
+/// The pod creation failures of one resource.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Denials {
     /// Since when pods are missing.
@@ -36,8 +36,8 @@ impl Denials {
         })
     }
 
-    /// The controllers' latest complaints about pods that have been missing for a while, by StatefulSet. Where the
-    /// events cannot be read there are none: they explain, and decide nothing.
+    /// The latest errors about pods that have been missing for a while, by StatefulSet. Empty if the events cannot be read: they
+    /// only explain, and no decision depends on them.
     pub async fn of(
         &mut self,
         client: &Client,
@@ -76,7 +76,7 @@ impl Denials {
     }
 }
 
-/// When an event was told last.
+/// When an event last occurred.
 fn told(event: &Event) -> Option<Timestamp> {
     let series = event.series.as_ref();
     let repeated = series.and_then(|series| series.last_observed_time.as_ref());

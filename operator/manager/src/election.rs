@@ -1,4 +1,4 @@
-//! Holding the lease: asks [`crate::lease`] what to do, and does it.
+//! Leader election: carries out the decisions of [`crate::lease`] against the API server.
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -90,7 +90,7 @@ impl Election {
         started + self.term.deadline() / 2
     }
 
-    /// Leaves the lease to whoever comes next.
+    /// Releases the lease, so that a standby can take over at once.
     pub async fn release(&mut self) -> kube::Result<()> {
         let Some(mut lease) = self.leases.get_opt(NAME).await? else {
             return Ok(());
@@ -106,10 +106,10 @@ impl Election {
             .map(drop)
     }
 
-    /// One look, and what follows from it. Whether the lease is ours now; none when only the next look tells.
+    /// Reads the lease and acts on it. Returns whether we hold it, or `None` if only the next read can tell.
     async fn turn(&mut self, works: bool) -> kube::Result<Option<bool>> {
         let lease = self.leases.get_opt(NAME).await?;
-        // A clock that is set must not make a lease look older than it is.
+        // Setting the wall clock must not make a lease look older.
         let now = self.begun.0 + self.begun.1.elapsed();
         let step = self.watch.step(lease.as_ref(), &self.me, works, now);
         let params = PostParams::default();
@@ -121,8 +121,9 @@ impl Election {
                     ..Lease::default()
                 };
                 lease.metadata.name = Some(NAME.to_owned());
-                // No proof yet: another may be at work by one that was deleted. It looks before we look again, and
-                // stops where it finds ours; and nobody works for long by what is deleted time and again.
+                // Creating the lease is not yet proof of leadership: another operator may still lead under a deleted one. It
+                // reads again before we do, and stops when it sees ours. No operator leads for long if the lease is deleted
+                // repeatedly.
                 self.leases.create(&params, &lease).await.map(|_| None)
             }
             Step::Replace(spec) => {
@@ -133,7 +134,7 @@ impl Election {
             }
         };
         match written {
-            // Our own write may be what is in conflict, when its answer was lost.
+            // The conflict may be with our own write, if its response was lost.
             Err(kube::Error::Api(status)) if status.is_conflict() || status.is_already_exists() => {
                 Ok(None)
             }

@@ -1,6 +1,6 @@
-//! Telling people, by events that `kubectl describe` shows.
+//! Emits Kubernetes events.
 //!
-//! What happens again is counted in the same object, also by the operator that comes after this one.
+//! A repeated event increments the count of the same object, also across operator restarts.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
@@ -14,7 +14,7 @@ use serde_json::json;
 /// The API takes notes of 1024 bytes; a character has four at most.
 const LONGEST_NOTE: usize = 1024 / 4;
 
-/// Who tells: the controller's name, and this process of it.
+/// The event recorder of this operator instance.
 #[derive(Clone)]
 pub(crate) struct Reporter {
     pub client: Client,
@@ -22,7 +22,7 @@ pub(crate) struct Reporter {
 }
 
 impl Reporter {
-    /// Tells of something that happened to a resource.
+    /// Emits an event about a resource.
     pub async fn tell(&self, about: &ObjectReference, event: &Event) -> Result<(), Error> {
         let namespace = about.namespace.as_deref().unwrap_or("default");
         let events: Api<KubeEvent> = Api::namespaced(self.client.clone(), namespace);

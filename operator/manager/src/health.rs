@@ -13,19 +13,19 @@ use tokio::time::Instant;
 
 use crate::metrics::Metrics;
 
-/// A look at the lease comes every 15 s at the longest: without one for this long the process is wedged, or has no API server.
+/// The lease is read at least every 15 s. After this long without a read, the process is hung or cannot reach the API server.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// What the listener tells.
+/// The state that the health listener reports.
 #[derive(Clone, Debug)]
 pub(crate) struct Health {
     pub metrics: Metrics,
-    /// When the lease was looked at last.
+    /// When the lease was last read.
     pub alive: watch::Receiver<Option<Instant>>,
 }
 
 impl Health {
-    /// Begins to listen.
+    /// Serves the health endpoints.
     pub async fn serve(self, listener: TcpListener) -> anyhow::Result<()> {
         let router = Router::new()
             .route("/livez", get(livez))
@@ -38,7 +38,7 @@ impl Health {
     }
 }
 
-/// The runtime answers: an operator that cannot reach the API server gets no better by a restart.
+/// Checks only that the runtime responds. A restart would not fix an unreachable API server.
 async fn livez() -> &'static str {
     "ok\n"
 }

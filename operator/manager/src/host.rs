@@ -1,4 +1,4 @@
-//! The engine's host on Kubernetes, for one resource: what its world looks like, and how to act on it.
+//! The engine's `Host` on Kubernetes: observes one resource and carries out actions.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -35,7 +35,7 @@ use crate::metrics::Metrics;
 use crate::packed::Owner;
 use crate::{CLAIMS, OBJECTS, OWNERS, SIZES, STATUS};
 
-/// What marks of ours on a claim begin with.
+/// The prefix of our annotations on claims.
 const MARKS: &str = "quorate.dev/";
 
 /// What all resources' hosts share.
@@ -67,10 +67,10 @@ pub(crate) struct KubeHost {
     judged: Option<Judged>,
 }
 
-/// So often a Secret is looked at that nobody waits for.
+/// How often the TLS Secret is read while no pod waits for it.
 const LOOKS: Duration = Duration::from_secs(10);
 
-/// A Secret that was looked at.
+/// The last validation of the TLS Secret.
 struct Judged {
     secret: String,
     at: Instant,
@@ -80,7 +80,7 @@ struct Judged {
     fault: Option<CertificateFault>,
 }
 
-/// What was observed last.
+/// The last observation.
 #[derive(Clone, Debug)]
 struct Seen {
     key: Key,
@@ -99,9 +99,9 @@ impl Seen {
             .unwrap_or_default()
     }
 
-    /// Whether the objects of this kind were there: of every object there is one, whatever the spec, and the status has a
-    /// selector since the last of them was. A StatefulSet may be away from its pods, which the resource owns meanwhile, by our
-    /// own hand, and of rules for Prometheus the API server may know only since then.
+    /// Whether an object of this kind must have existed. Each kind has one object whatever the spec, and the status gets its
+    /// selector after the last is applied. StatefulSets are excepted because the operator may orphan their pods itself, and
+    /// Prometheus rules because their CRD may have been installed later.
     fn was_applied(&self, kind: &str) -> bool {
         let pods = self.pods.values();
         let mut owners = pods.flat_map(|pod| pod.metadata.owner_references.iter().flatten());
@@ -200,7 +200,7 @@ impl KubeHost {
         owned: bool,
     ) -> Result<(), Failure> {
         let seen = self.seen()?;
-        // An apply says everything that is ours: what was marked before too.
+        // An apply must repeat all fields that we own, including earlier annotations.
         let claim = seen.claims.get(name);
         let old = claim.and_then(|claim| claim.metadata.annotations.as_ref());
         let marks = old.into_iter().flatten();
@@ -240,7 +240,7 @@ impl KubeHost {
         self.say::<Pod>(OWNERS, name, &wanted).await
     }
 
-    /// Says what one of our writers has to say of the object with that UID.
+    /// Applies fields as the field manager `writer`, to the object with that UID.
     async fn say<K>(&self, writer: &str, name: &str, wanted: &Value) -> Result<(), Failure>
     where
         K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
@@ -257,8 +257,8 @@ impl KubeHost {
             .map_err(|error| failure(&format!("{} {name}", K::kind(&())), error))
     }
 
-    /// What is wrong with the Secret that holds the members' certificates. No watch tells of it, since the operator may list
-    /// none: it is looked at now and then, and each time while a pod without an address may wait for it.
+    /// Validates the members' TLS Secret. The operator may not list or watch Secrets, so it polls: periodically, and at every
+    /// reconcile while a pod without an address may be waiting for the Secret.
     async fn judge_secret(
         &mut self,
         name: Option<&str>,
@@ -306,7 +306,7 @@ impl KubeHost {
         fault
     }
 
-    /// Whether Argo Rollouts can judge a revision, and what it says of this resource's.
+    /// Whether Argo Rollouts can analyse revisions, and this resource's AnalysisRuns.
     fn argo(&self, key: &Key, resource: &Value) -> Argo {
         let runs = self.around.caches.analyses.as_ref();
         let named = runs.zip(analysis_run(resource)).and_then(|(runs, name)| {
@@ -339,7 +339,7 @@ impl KubeHost {
     }
 }
 
-/// Deletes the very object that was seen.
+/// Deletes an object with a UID precondition.
 async fn delete<K>(api: Api<K>, params: DeleteParams, name: &str, uid: &str) -> Result<(), Failure>
 where
     K: Resource<DynamicType = ()> + Clone + std::fmt::Debug + serde::de::DeserializeOwned,
@@ -390,7 +390,7 @@ impl Host for KubeHost {
         };
         let mut resource = serde_json::to_value(&*found)
             .map_err(|error| Failure::Unavailable(error.to_string()))?;
-        // A list leaves out of its items what it says once of them all.
+        // List items omit `apiVersion` and `kind`.
         resource["apiVersion"] = json!(self.resource.api_version);
         resource["kind"] = json!(self.resource.kind);
         let uid = found.metadata.uid.clone().unwrap_or_default();
@@ -466,7 +466,7 @@ impl Host for KubeHost {
         let seen = self.seen()?;
         let (kind, name) = (object.kind(), object.name().to_owned());
         let living = match kind {
-            // What was decided on, though there may be a newer one by now.
+            // Use the version that the plan was based on, even if a newer one exists.
             "StatefulSet" => seen
                 .stateful_sets
                 .get(&name)
@@ -489,9 +489,9 @@ impl Host for KubeHost {
             let event = Event {
                 warning: true,
                 reason: "DriftRepaired",
-                message: format!("{kind} {name} was {drift} by another hand: it is put back"),
+                message: format!("{kind} {name} was {drift} outside the operator: it is restored"),
             };
-            // An event that is lost is no reason to stop.
+            // A lost event does not fail the reconcile.
             let _ = self.emit(&event).await;
         }
         self.ledger.settle(&task, found.todo).await

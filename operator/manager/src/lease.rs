@@ -1,8 +1,8 @@
-//! Who may work: one operator at a time holds the lease. Pure; what it is carried out with is in `election`.
+//! The leader election logic, without I/O. `election` carries it out.
 //!
-//! Clocks of machines differ, so that no time in the lease is compared with ours: a lease is taken for lost when *we*
-//! saw it unchanged for its whole duration, as client-go's leader election has it. And since a paused process does not
-//! know that it was paused, a lease fences nothing: every write carries its own precondition as well.
+//! Clocks differ, so timestamps in the lease are never compared with ours. As in client-go, a lease expires when we have seen it
+//! unchanged for its whole duration. A paused process cannot know that it lost the lease, so the lease is not a fence: every
+//! write also carries its own precondition.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ pub(crate) enum Step {
     Create(LeaseSpec),
     /// Replace its spec by this one, on the resourceVersion that was seen.
     Replace(LeaseSpec),
-    /// Somebody else holds it.
+    /// Another operator holds it.
     Wait,
 }
 
@@ -82,7 +82,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// Whether its holder may be at work.
+    /// Whether its holder may still be leading.
     fn holds(&self, now: Timestamp) -> bool {
         let unchanged = now.duration_since(self.since);
         let expired = !unchanged.is_negative() && unchanged.unsigned_abs() >= self.duration;
@@ -95,10 +95,10 @@ impl Watch {
         Self { term, seen: None }
     }
 
-    /// What to do now that the lease is so. `works`: whether this operator is at work by it.
+    /// Decides the next step from the current lease. `is_leader` says whether this operator is leading.
     pub fn step(&mut self, lease: Option<&Lease>, me: &str, works: bool, now: Timestamp) -> Step {
         let Some(lease) = lease else {
-            // Another hand deleted it: whoever is at work writes it anew, and everybody else leaves time for that.
+            // The lease was deleted externally. The leader recreates it, and standbys give it time to do so.
             let held = self.seen.as_ref().is_some_and(|seen| seen.holds(now));
             return if held && !works {
                 Step::Wait
@@ -130,7 +130,7 @@ impl Watch {
     }
 }
 
-/// What a holder leaves behind that stops in order: the next one need not wait.
+/// The lease after a graceful release, which a standby can acquire at once.
 pub(crate) fn released(lease: &LeaseSpec) -> LeaseSpec {
     LeaseSpec {
         holder_identity: Some(String::new()),
@@ -143,7 +143,7 @@ pub(crate) fn released(lease: &LeaseSpec) -> LeaseSpec {
 mod tests {
     use super::*;
 
-    /// The API server's part: one lease, each write on the version it was decided on. Versions never come again.
+    /// A fake API server with one lease and optimistic concurrency. Versions are never reused.
     #[derive(Default)]
     struct Server(Option<Lease>, u64);
 
@@ -258,7 +258,7 @@ mod tests {
         turn(&mut server, &mut a, "a", 0);
         turn(&mut server, &mut b, "b", 500);
         server.0 = None;
-        assert!(!turn(&mut server, &mut b, "b", 1500), "a may be at work");
+        assert!(!turn(&mut server, &mut b, "b", 1500), "a may still be leading");
         assert!(look(&mut server, &mut a, "a", true, 2000));
         assert_eq!(server.holder(), "a");
     }

@@ -1,5 +1,5 @@
-//! What we applied, and what another hand did to it since: drift. It is found before it is put back, so that people hear
-//! of it from an operator that dies in between.
+//! Drift detection: finds external changes to applied objects. Drift is reported before it is repaired, so the event is not lost
+//! if the operator crashes in between.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +17,8 @@ type Print = [u8; 32];
 
 type Key = (&'static str, String);
 
-/// Annotation of what was applied last, as JSON. By it an operator that has applied nothing yet tells what another hand
-/// did from what is wanted otherwise by now.
+/// The annotation with the last applied JSON. It lets a restarted operator tell an external change from a change of the desired
+/// state.
 const APPLIED: &str = "quorate.dev/applied";
 
 /// The largest object that [`APPLIED`] holds in full. All annotations of an object share 256 KiB.
@@ -27,10 +27,10 @@ const MAX_RECORD_BYTES: usize = 32 << 10;
 /// The field of a record that stands for the whole object.
 const DIGEST: &str = "sha256";
 
-/// What of an object's metadata changes by itself.
+/// Metadata fields that the API server changes on its own.
 const CHANGING: [&str; 3] = ["resourceVersion", "managedFields", "generation"];
 
-/// What our last application of an object was, and what it left.
+/// Fingerprints of our last apply of an object and of its result.
 #[derive(Clone, Copy, Debug)]
 struct Left {
     wanted: Print,
@@ -38,15 +38,15 @@ struct Left {
     version: u64,
 }
 
-/// What we applied for one resource since this operator began.
+/// What this operator process has applied for one resource.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     left: BTreeMap<Key, Left>,
-    /// Objects of whose drift people have heard, and that are not put back yet.
+    /// Objects whose drift is reported but not yet repaired.
     told: BTreeSet<Key>,
 }
 
-/// An object that is wanted.
+/// An object to apply.
 pub(crate) struct Task {
     api: Applier,
     /// The UID of the resource that it belongs to.
@@ -55,23 +55,23 @@ pub(crate) struct Task {
     print: Print,
 }
 
-/// How an object stands to what is wanted.
+/// The result of comparing a live object with the desired one.
 #[derive(Debug)]
 pub(crate) struct Found {
-    /// What another hand had done to it, in words, unless that was told before.
+    /// The kind of drift, unless it was already reported.
     pub drift: Option<&'static str>,
-    /// What [`Ledger::settle`] will do.
+    /// What [`DriftTracker::sync`] will do.
     pub todo: Todo,
 }
 
-/// What is to be done for an object.
+/// The action that an object needs.
 #[derive(Debug)]
 pub(crate) enum Todo {
-    /// Nothing: it is as it should be.
+    /// None: it is up to date.
     Keep(Box<Object>),
-    /// There is none.
+    /// It does not exist.
     Make,
-    /// It is not, or not known to be, as it should be.
+    /// It differs, or may differ, from the desired state.
     Change(Value),
 }
 
@@ -100,7 +100,7 @@ impl Task {
         (self.api.kind, self.api.name.clone())
     }
 
-    /// An object of somebody else is not touched.
+    /// Fails if the object belongs to another owner.
     fn expect_own(&self, living: &Object) -> Result<(), Failure> {
         if belongs(living.metadata(), &self.owner) {
             return Ok(());
@@ -109,7 +109,7 @@ impl Task {
         Err(Failure::Foreign(format!("{kind} {name}")))
     }
 
-    /// Whether to apply once more what was applied last would change the object.
+    /// Whether repeating the last apply would change the object.
     async fn is_edited(
         &self,
         living: &Object,
@@ -136,14 +136,14 @@ impl Task {
 }
 
 impl Ledger {
-    /// An object that we took away ourselves is no drift.
+    /// Forgets an object that the operator deleted, so that the deletion is not drift.
     pub fn forget(&mut self, kind: &'static str, name: &str) {
         let key = (kind, name.to_owned());
         self.told.remove(&key);
         self.left.remove(&key);
     }
 
-    /// Finds out what there is to do and to tell. `existed` says that an operator before this one had made the object.
+    /// Determines the action and any drift to report. `existed` says that an earlier operator process created the object.
     pub async fn compare(
         &mut self,
         task: &Task,
@@ -155,7 +155,7 @@ impl Ledger {
         let living = match living {
             Some(living) => living,
             None if !was_made => return Ok(self.found(task, None, Todo::Make)),
-            // The cache may be late, or the object have lost the labels by which we find it.
+            // The cache may be stale, or the object may have lost the labels that select it.
             None => match task.api.read().await? {
                 Some(living) => task.api.object(living)?,
                 None => return Ok(self.found(task, Some("deleted"), Todo::Make)),
@@ -163,7 +163,7 @@ impl Ledger {
         };
         let seen = version(&living);
         let is_wanted_still = before.is_some_and(|before| before.wanted == task.print);
-        // Almost always, and cheap to see.
+        // The common case, which is cheap to check.
         if is_wanted_still && before.is_some_and(|before| before.version == seen) {
             return Ok(self.found(task, None, Todo::Keep(Box::new(living))));
         }
@@ -173,7 +173,7 @@ impl Ledger {
         let is_old = before.is_some_and(|before| before.version > seen);
         let is_as_left = before.is_some_and(|before| before.living == print);
         let is_edited = !is_old && !is_as_left && task.is_edited(&living, &json, &print).await?;
-        // An operator that was killed right after it made the object left it half its own.
+        // An operator that was killed right after creating the object has not converted its managed fields.
         let wanted = task.wanted["metadata"]["annotations"][APPLIED].as_str();
         let is_whole = mark(living.metadata()) == wanted && created_by_us(&json).is_none();
         if is_old || is_edited || !is_whole {
@@ -183,7 +183,7 @@ impl Ledger {
         Ok(self.found(task, None, Todo::Keep(Box::new(living))))
     }
 
-    /// Makes the object, or brings the living one to what it should be.
+    /// Creates or updates the object.
     pub async fn settle(&mut self, task: &Task, todo: Todo) -> Result<Object, Failure> {
         let api = &task.api;
         let done = match todo {
@@ -208,7 +208,7 @@ impl Ledger {
         Found { drift, todo }
     }
 
-    /// Notes what an application left.
+    /// Records the result of an apply.
     fn leave(&mut self, task: &Task, object: &Object) -> Result<(), Failure> {
         let left = Left {
             wanted: task.print,
@@ -235,13 +235,13 @@ fn is_digest(record: &str) -> bool {
     serde_json::from_str::<Value>(record).is_ok_and(|record| record[DIGEST].is_string())
 }
 
-/// The object with the mark of its content.
+/// Adds the [`APPLIED`] annotation.
 fn marked(mut object: Value, content: &str) -> Value {
     object["metadata"]["annotations"][APPLIED] = json!(content);
     object
 }
 
-/// The mark of a living object, if no other hand has written it.
+/// The [`APPLIED`] annotation of a live object, unless another field manager wrote it.
 fn mark(living: &ObjectMeta) -> Option<&str> {
     let field = format!("f:{APPLIED}");
     let is_ours = living.managed_fields.iter().flatten().any(|entry| {
@@ -253,7 +253,7 @@ fn mark(living: &ObjectMeta) -> Option<&str> {
     is_ours.then_some(mark)
 }
 
-/// What was applied last to a living object: the mark, and what it says.
+/// The [`APPLIED`] annotation of a live object, raw and parsed.
 fn applied(living: &Object) -> Option<(&str, Object)> {
     let content = mark(living.metadata())?;
     let applied = Object::of(serde_json::from_str(content).ok()?)?;
@@ -263,8 +263,8 @@ fn applied(living: &Object) -> Option<(&str, Object)> {
     is_it.then_some((content, applied))
 }
 
-/// Whether a living object is that of the resource with the UID `owner`: by its owner reference, or by its mark where
-/// another hand took the reference away.
+/// Whether a live object belongs to the resource with the UID `owner`: by its owner reference, or by the annotation if the
+/// reference was removed.
 pub(crate) fn belongs(living: &ObjectMeta, owner: &str) -> bool {
     let mut owners = living.owner_references.iter().flatten();
     if let Some(controller) = owners.find(|owner| owner.controller == Some(true)) {
@@ -288,7 +288,7 @@ fn version(object: &Object) -> u64 {
         .unwrap_or(0)
 }
 
-/// What an object says, without what changes by itself.
+/// A hash of an object without its volatile fields.
 fn print(object: &Value) -> Print {
     let mut hash = Sha256::new();
     for (name, field) in object.as_object().into_iter().flatten() {
@@ -340,7 +340,7 @@ mod tests {
         assert!(!is_digest(&recorded("StatefulSet", "small")));
     }
 
-    /// As applied for the resource `r`, with the mark by `manager`.
+    /// Metadata as applied for the resource `r`, with the annotation written by `manager`.
     fn living(manager: &str, owners: Value) -> ObjectMeta {
         let applied = json!({ "metadata": { "ownerReferences": [{ "uid": "r" }] } }).to_string();
         let fields = json!({ "f:metadata": { "f:annotations": { "f:quorate.dev/applied": {} } } });

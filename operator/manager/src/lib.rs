@@ -1,7 +1,7 @@
 //! The operator on Kubernetes: the engine's phases with a real API server behind the [`quorate_engine::Host`].
 //!
-//! [`run`] holds the lease, then keeps caches of everything that the resources own, and calls the engine for a resource
-//! whenever something of it changed. What is decided is decided in `quorate-plan`; here is only how it is seen and done.
+//! [`run`] wins the leader election, starts the informer caches, and reconciles a resource whenever it or its objects change.
+//! `quorate-plan` makes the decisions; this crate only observes and acts.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod apply;
@@ -33,13 +33,13 @@ mod zones;
 pub use operator::{run, run_with};
 pub use settings::{FailurePolicy, LogFormat, Settings};
 
-/// Who writes the objects, in their managed fields (server-side apply): one name per writer.
+/// The field manager (server-side apply) of owned objects.
 const OBJECTS: &str = "quorate/objects";
-/// Who writes the marks on claims.
+/// The field manager of claim annotations.
 const CLAIMS: &str = "quorate/claims";
-/// Who writes the size of claims.
+/// The field manager of claim sizes.
 const SIZES: &str = "quorate/sizes";
-/// Who writes the owners of pods.
+/// The field manager of pod owner references.
 const OWNERS: &str = "quorate/owners";
-/// Who writes the status of resources.
+/// The field manager of resource status.
 const STATUS: &str = "quorate/status";

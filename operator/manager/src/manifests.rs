@@ -1,5 +1,5 @@
-//! What the operator needs in a cluster, as objects: its right to what it does and to nothing else, and two of it.
-//! `cargo xtask gen` writes them to examples/operator.yaml, and makes charts/quorate of them.
+//! The operator's own manifests: least-privilege RBAC and a Deployment with two replicas. `cargo xtask gen` writes them to
+//! examples/operator.yaml and derives charts/quorate from them.
 
 mod deletion;
 mod metadata;
@@ -29,7 +29,8 @@ use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LEASE_SECONDS, LOG
 pub use metadata::{NAME, NAMESPACE};
 use metadata::{inside, named, selector};
 
-/// What gives it the lease: not its name, since with one namespace its other rights may be bound beside it.
+/// The Role for the lease. It has its own name, because a single-namespace install may bind the other rights in the same
+/// namespace.
 const LEASE: &str = "quorate-operator-lease";
 
 const HEALTH: i32 = 8080;
@@ -87,7 +88,7 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
     ])
 }
 
-/// Where everything is closed by default, the kubelet and Prometheus still get in; and nobody to anything else.
+/// Admits the kubelet and Prometheus to the health port under a default-deny policy, and nothing else.
 fn network_policy() -> NetworkPolicy {
     NetworkPolicy {
         metadata: inside(NAME),
@@ -107,7 +108,7 @@ fn network_policy() -> NetworkPolicy {
     }
 }
 
-/// What the operator does in the namespaces of its resources.
+/// The operator's permissions in the namespaces of its resources.
 fn rules(kinds: Registry) -> Vec<PolicyRule> {
     let plurals: Vec<String> = kinds
         .iter()
@@ -138,7 +139,7 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
         rule("networking.k8s.io", &["networkpolicies"], owned),
         rule("policy", &["poddisruptionbudgets"], owned),
         rule("monitoring.coreos.com", &["prometheusrules"], owned),
-        // Made once and read; they go with their resource, or by their own time to live.
+        // Only created and read. They are deleted with their resource or by their TTL.
         rule(
             "argoproj.io",
             &["analysisruns"],
@@ -149,15 +150,15 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
             &["persistentvolumeclaims", "pods"],
             &["delete", "list", "patch", "watch"],
         ),
-        // The certificates that a resource names, by name: no list of Secrets.
+        // TLS Secrets are read by name and never listed.
         rule("", &["secrets"], &["get"]),
         rule("events.k8s.io", &["events"], &["create", "get", "patch"]),
-        // Why a StatefulSet's controller cannot make a pod stands nowhere else.
+        // Only events say why the StatefulSet controller cannot create a pod.
         rule("", &["events"], &["list"]),
     ]
 }
 
-/// What whoever may view or edit a namespace may do with our kinds.
+/// A ClusterRole that adds our kinds to Kubernetes' `view` or `edit` role.
 fn aggregated(role: &str, verbs: &[&str], kinds: Registry) -> ClusterRole {
     let plurals: Vec<String> = kinds
         .iter()
@@ -171,7 +172,7 @@ fn aggregated(role: &str, verbs: &[&str], kinds: Registry) -> ClusterRole {
         vec![rule("quorate.dev", &plurals, verbs)],
     );
     let labels = made.metadata.labels.get_or_insert_default();
-    // Whoever may edit may view: Kubernetes' own roles are built on each other.
+    // Kubernetes aggregates `view` into `edit`.
     let into: &[&str] = match role {
         "view" => &["view", "edit", "admin"],
         _ => &["edit", "admin"],
@@ -224,7 +225,7 @@ fn deployment(image: &str) -> Deployment {
     Deployment {
         metadata: inside(NAME),
         spec: Some(DeploymentSpec {
-            // One works, the other is ready to.
+            // One leader and one standby.
             replicas: Some(2),
             selector: selector(),
             template,

@@ -1,4 +1,4 @@
-//! What the members say of themselves, and what they are asked for.
+//! Clients for the members' status and admin endpoints.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,10 +14,10 @@ use quorate_engine::Failure;
 use quorate_plan::{Answer, admin_address, health_address};
 use quorate_wire::MemberRequest;
 
-/// A member that is cut off must not hold up the rest of its group for long.
+/// Short, so that an unreachable member does not delay the reconcile.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The client for the members' health listeners, which are plain. Cheap to clone.
+/// The client for the members' health listeners, which never use TLS. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Status(Client);
 
@@ -31,7 +31,7 @@ impl Status {
         Client::new(Resolver::System, None, timeouts).map(Self)
     }
 
-    /// What the members of these pods show Prometheus.
+    /// Scrapes the metrics of these pods' members.
     pub async fn metrics(&self, pods: &BTreeMap<String, Pod>) -> BTreeMap<String, String> {
         let members = pods.iter().filter_map(|(name, pod)| {
             let health = health_address(pod)?;
@@ -80,14 +80,14 @@ pub(crate) fn targets(pods: &BTreeMap<String, Pod>) -> Vec<Target> {
 /// The members' admin listeners of one resource.
 #[derive(Default)]
 pub(crate) struct Admin {
-    /// The pods' addresses by their DNS names: by name are they certified, and DNS may lag behind or be none of ours.
+    /// Pod addresses by DNS name. Certificates need the name, but cluster DNS may lag or be unreachable.
     addresses: Arc<Mutex<BTreeMap<String, IpAddr>>>,
-    /// With the certificates that it was made with.
+    /// The client, and the certificate that it was built with.
     client: Option<(Option<ClientCertificate>, Client)>,
 }
 
 impl Admin {
-    /// Asks a pod's member for a change.
+    /// Sends an admin request to a pod's member.
     pub async fn ask(
         &mut self,
         pod: &Pod,
@@ -131,7 +131,7 @@ impl Admin {
     }
 }
 
-/// The certificates in a Secret, as they are now, or in words what it lacks.
+/// Reads the certificates from a Secret, or describes what is missing.
 pub(crate) async fn identity(
     secrets: &Api<Secret>,
     name: &str,

@@ -1,4 +1,4 @@
-//! What the operator counts of itself.
+//! The operator's Prometheus metrics.
 
 use std::time::Duration;
 
@@ -23,9 +23,9 @@ pub(crate) struct Metrics {
     is_leader: IntGauge,
     /// Older name of `is_leader`.
     leads: IntGauge,
-    /// A series for each resource whose upgrade waits for a person, as long as it does.
+    /// One series per resource whose rollout awaits a decision.
     pub rollouts: IntGaugeVec,
-    /// A series for each resource on which no scheduled experiment may begin, as long as that is so.
+    /// One series per resource whose scheduled chaos experiments are blocked.
     pub chaos: IntGaugeVec,
 }
 
@@ -39,12 +39,12 @@ impl Metrics {
         };
         let refusals = counter(
             "quorate_operator_refusals_total",
-            "Disruptive acts that were not carried out, by the predicate that refused them.",
+            "Disruptive actions that a safety check blocked, by reason.",
             &["kind", "refusal"],
         )?;
         let actions = counter(
             "quorate_operator_actions_total",
-            "Acts that were carried out.",
+            "Actions that the operator carried out.",
             &["kind", "action"],
         )?;
         let skipped = counter(
@@ -54,7 +54,7 @@ impl Metrics {
         )?;
         let drift = counter(
             "quorate_operator_drift_total",
-            "Owned objects that another hand edited or deleted, and that were put back.",
+            "Owned objects that were restored after an external edit or deletion.",
             &["object", "drift"],
         )?;
         let requests = counter(
@@ -65,7 +65,7 @@ impl Metrics {
         let reconcile = HistogramVec::new(
             HistogramOpts::new(
                 "quorate_operator_reconcile_duration_seconds",
-                "Time of one reconcile round.",
+                "Duration of one reconcile.",
             )
             .buckets(prometheus::exponential_buckets(0.001, 2.0, 15)?),
             &["kind", "result"],
@@ -84,7 +84,7 @@ impl Metrics {
         let rollouts = IntGaugeVec::new(
             Opts::new(
                 "quorate_operator_rollout_asks",
-                "1 for a resource whose upgrade goes no further before a person says something.",
+                "1 for a resource whose rollout awaits a decision.",
             ),
             &["resource"],
         )?;
@@ -92,7 +92,7 @@ impl Metrics {
         let chaos = IntGaugeVec::new(
             Opts::new(
                 "quorate_operator_chaos_refused",
-                "1 for a resource on which no scheduled experiment may begin, by the refusal.",
+                "1 for a resource whose scheduled chaos experiments are blocked, by reason.",
             ),
             &["resource", "refusal"],
         )?;
@@ -151,18 +151,18 @@ impl Metrics {
             .inc();
     }
 
-    /// Whether the upgrade of a resource waits for a person.
+    /// Records whether a resource's rollout awaits a decision.
     pub fn asks(&self, kind: &str, key: &Key, asks: bool) {
         let resource = resource(kind, key);
         if asks {
             self.rollouts.with_label_values(&[&resource]).set(1);
         } else {
-            // Mostly there is none.
+            // The series usually does not exist.
             let _ = self.rollouts.remove_label_values(&[&resource]);
         }
     }
 
-    /// What keeps scheduled experiments from a resource, if anything does.
+    /// Records what blocks a resource's scheduled experiments, if anything.
     pub fn refuses_chaos(&self, kind: &str, key: &Key, by: Option<&str>) {
         let resource = resource(kind, key);
         for refusal in [Refusal::BudgetBurns, Refusal::BudgetUnknown].map(Refusal::name) {
@@ -176,7 +176,7 @@ impl Metrics {
         }
     }
 
-    /// Nothing is said of a resource any more.
+    /// Removes a resource's series.
     pub fn forget(&self, kind: &str, key: &Key) {
         self.asks(kind, key, false);
         self.refuses_chaos(kind, key, None);

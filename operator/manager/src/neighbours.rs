@@ -1,4 +1,4 @@
-//! What others have installed in the cluster that we work with: it may come, or be taken away, while we work.
+//! Detects the Prometheus Operator and Argo Rollouts, which may be installed or removed at any time.
 
 use std::time::Duration;
 
@@ -7,23 +7,23 @@ use kube::{Client, Error};
 use quorate_plan::slo::RulesAs;
 use quorate_plan::{AnalysisRun, PrometheusRule};
 
-/// So often it is looked whether that changed.
+/// How often discovery is repeated.
 const LOOKS: Duration = Duration::from_secs(30);
 
-/// Who is there.
+/// The optional integrations that are installed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Neighbours {
-    /// How the API server takes rules: whether there is the Prometheus operator.
+    /// Whether rules become a PrometheusRule or a ConfigMap.
     pub rules_as: RulesAs,
-    /// Whether it knows AnalysisRuns, of Argo Rollouts.
+    /// Whether the AnalysisRun CRD of Argo Rollouts is installed.
     pub analyses: bool,
 }
 
 impl Neighbours {
-    /// Without an answer there is nobody: no resource waits for that, and [`Neighbours::changed`] asks again.
+    /// Assumes none if discovery fails, so that reconciles do not wait. [`Integrations::changed`] retries.
     pub async fn find(client: &Client) -> Self {
         look(client).await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "cannot ask the API server whether it knows PrometheusRules and AnalysisRuns");
+            tracing::warn!(%error, "cannot discover whether the API server serves PrometheusRules and AnalysisRuns");
             Self {
                 rules_as: RulesAs::ConfigMap,
                 analyses: false,
@@ -31,7 +31,7 @@ impl Neighbours {
         })
     }
 
-    /// Waits until it is otherwise.
+    /// Waits until the installed integrations differ from these.
     pub async fn changed(self, client: &Client) {
         loop {
             tokio::time::sleep(LOOKS).await;
@@ -55,7 +55,7 @@ async fn look(client: &Client) -> Result<Neighbours, Error> {
 async fn knows<K: Resource>(client: &Client) -> Result<bool, Error> {
     match client.list_api_group_resources(K::API_VERSION).await {
         Ok(list) => Ok(list.resources.iter().any(|it| it.kind == K::KIND)),
-        // A group that is unknown is answered in plain text, and has no reason.
+        // An unknown group gets a plain-text 404 without a reason.
         Err(Error::Api(status)) if status.code == 404 => Ok(false),
         Err(error) => Err(error),
     }

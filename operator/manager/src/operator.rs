@@ -1,4 +1,4 @@
-//! The operator as a whole: holds the lease, and calls the engine for each resource of which something changed.
+//! The operator's main loop: leader election, and one controller per kind that calls the engine for changed resources.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -37,23 +37,23 @@ use crate::settings::Settings;
 use crate::timeout::{REQUEST_TIMEOUT, TimeoutLayer};
 use crate::{listen, platform, zones};
 
-/// What changes at once is looked at once.
+/// Changes within this time trigger one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(50);
-/// What runs under a spec that is wrong is reported this often, as members tell no event of a new leader.
+/// How often the status of a resource with an invalid spec is refreshed. A leader change causes no watch event.
 const REPORT: Duration = Duration::from_secs(5);
-/// After the first failure; twice as long after each that follows.
+/// The delay after the first failure. It doubles with each further one.
 const RETRY: Duration = Duration::from_millis(500);
-/// And never longer than this.
+/// The maximum retry delay.
 const LONGEST_RETRY: Duration = Duration::from_secs(30);
-/// Names of changed resources that wait; beyond that, watches wait.
+/// Capacity of the queue of changed resources. Watches block when it is full.
 const QUEUE: usize = 1024;
-/// What a graceful stop may take: a round is a few requests, and one to a member takes ten seconds at most.
+/// The time allowed for a graceful stop. A reconcile is a few requests, and one to a member takes at most ten seconds.
 const DRAIN: Duration = Duration::from_secs(15);
 
-/// Runs the operator until SIGTERM or SIGINT, or only checks what it would find.
+/// Runs the operator until SIGTERM or SIGINT. With `--check` it only checks the installation.
 ///
 /// # Errors
-/// When it cannot begin, or its watches end.
+/// If it cannot start, or its watches end.
 pub async fn run(settings: Settings) -> anyhow::Result<()> {
     let config = kube::Config::infer()
         .await
@@ -67,7 +67,7 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
     run_with(settings, kinds(), client).await
 }
 
-/// As [`run`], for these kinds, on an API server that is reached through layers of the caller's own.
+/// Like [`run`], for these kinds and with the caller's own client layers.
 ///
 /// # Errors
 /// As [`run`].
@@ -111,7 +111,7 @@ fn on_signal() -> anyhow::Result<CancellationToken> {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
-        tracing::info!("stopping: what is under way is finished first");
+        tracing::info!("stopping: finishing the running reconciles");
         token.cancel();
     });
     Ok(stop)
@@ -138,7 +138,7 @@ async fn lead(
         tracing::info!("holds the lease: working");
         let worked = tokio::select! {
             worked = work_on(settings, kinds, &client, metrics, stop) => Some(worked),
-            // At once, with whatever is under way: another may begin soon. What was learnt is forgotten with it.
+            // Cancel all running work at once, because another operator may soon lead. In-memory state is dropped with it.
             () = election.hold(alive) => None,
         };
         metrics.set_leader(false);
@@ -148,12 +148,12 @@ async fn lead(
             return election.release().await.context("cannot release the lease");
         }
         tracing::warn!(
-            "lost the lease: another operator works now, or the API server cannot be reached"
+            "lost the lease: another operator is the leader, or the API server is unreachable"
         );
     }
 }
 
-/// Works until told to stop, and begins anew whenever Prometheus' operator or Argo Rollouts comes or goes.
+/// Runs the controllers until stopped, and restarts them when the Prometheus Operator or Argo Rollouts is installed or removed.
 async fn work_on(
     settings: &Settings,
     kinds: Registry,
@@ -170,7 +170,7 @@ async fn work_on(
             worked = work(settings, kinds, client.clone(), metrics, stop, neighbours) => return worked,
             () = neighbours.changed(client) => {}
         }
-        tracing::info!("the Prometheus operator or Argo Rollouts came or went: beginning anew");
+        tracing::info!("the Prometheus Operator or Argo Rollouts was installed or removed: restarting the controllers");
     }
 }
 
@@ -237,22 +237,22 @@ async fn work(
         () = around.budgets.poll() => {}
         () = zones::annotate_pods(&client, namespace, &around.caches) => bail!("the watch of EndpointSlices ended"),
         () = spread(touched, queues) => bail!("the watches ended"),
-        () = drained => tracing::warn!("did not finish in time: going without; the next operator decides anew"),
+        () = drained => tracing::warn!("reconciles did not finish in time: exiting; the next leader will repeat them"),
     }
     Ok(())
 }
 
-/// Tells each kind which of its resources had an object that changed.
+/// Routes each changed owner to its kind's queue.
 async fn spread(mut touched: Touched, queues: BTreeMap<&'static str, mpsc::Sender<Key>>) {
     while let Some(owner) = touched.next().await {
         if let Some(queue) = queues.get(owner.app.as_str()) {
-            // A queue whose reader is gone has stopped.
+            // A closed queue means that its controller has stopped.
             let _ = queue.send(owner.resource).await;
         }
     }
 }
 
-/// The work on one kind's resources.
+/// The controller of one kind.
 struct Work {
     kind: &'static dyn AnyKind,
     resource: ApiResource,
@@ -261,7 +261,7 @@ struct Work {
     resources: Mutex<BTreeMap<Key, Arc<tokio::sync::Mutex<State>>>>,
 }
 
-/// What is kept of one resource between rounds.
+/// Per-resource state that persists between reconciles.
 struct State {
     host: KubeHost,
     memory: Memory,
@@ -270,7 +270,7 @@ struct State {
     delay: Duration,
 }
 
-/// A failed round, and how long to wait after it.
+/// A failed reconcile and its retry delay.
 #[derive(Debug, thiserror::Error)]
 #[error("{failure}")]
 struct Failed {
@@ -279,7 +279,7 @@ struct Failed {
 }
 
 impl Work {
-    /// Works until told to stop, and finishes what is under way.
+    /// Runs until stopped, then finishes the running reconciles.
     async fn run(
         self: Arc<Self>,
         changed: impl Stream<Item = Key> + Send,
@@ -409,7 +409,7 @@ impl Work {
     }
 }
 
-/// The result of a round, as a label.
+/// The result of a reconcile, as a metric label.
 fn result(round: &Result<Round, Failure>) -> &'static str {
     match round {
         Ok(Round::Gone) => "gone",
@@ -423,7 +423,7 @@ fn result(round: &Result<Round, Failure>) -> &'static str {
     }
 }
 
-/// A tenth more or less, so that resources that began together do not stay together.
+/// Adds up to 10% of jitter either way, so that resources do not requeue in lockstep.
 fn jittered(pause: Duration) -> Duration {
     pause.mul_f64(0.9 + 0.2 * fastrand::f64())
 }

@@ -1,4 +1,4 @@
-//! Counts the requests to the API server, beneath everything that makes them.
+//! Counts all requests to the API server, as a client layer.
 
 use std::task::{Context, Poll};
 
@@ -24,7 +24,7 @@ impl<S> Layer<S> for Counted {
     }
 }
 
-/// See [`Counted`].
+/// The service that [`RequestMetricsLayer`] makes.
 #[derive(Clone, Debug)]
 pub(crate) struct Counting<S> {
     inner: S,
@@ -80,7 +80,7 @@ fn verb(method: &Method, watches: bool) -> &'static str {
     }
 }
 
-/// The plural in a path of the API, with its subresource: few enough to be a label.
+/// The resource and subresource of an API path, which have low enough cardinality for a label.
 fn resource(path: &str) -> &str {
     let rest = match path.strip_prefix("/api/v1/") {
         Some(rest) => rest,

@@ -1,4 +1,4 @@
-//! What can be set: by flag, or by the environment variable that `--help` names.
+//! The operator's flags and environment variables.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -17,15 +17,15 @@ pub(crate) const LEASE_DURATION_SECONDS: u8 = 15;
 /// The default of the deprecated `--lease-seconds`. Existing Deployments state it, so it selects no duration.
 pub(crate) const LEASE_SECONDS: u8 = 8;
 pub(crate) const CLUSTER_DOMAIN: &str = "cluster.local";
-/// What is logged.
+/// The default log filter.
 pub(crate) const LOG: &str = "info,kube=warn";
 
-/// How a log line looks.
+/// The log format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Plain text.
     Human,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
@@ -39,8 +39,7 @@ pub enum FailurePolicy {
     Ignore,
 }
 
-/// The Quorate operator: makes what RaftClusters and their like ask for so, in the cluster that KUBECONFIG or its own
-/// ServiceAccount names.
+/// The Quorate operator: reconciles Quorate resources in the cluster that KUBECONFIG or its ServiceAccount selects.
 #[derive(Clone, Debug, Parser)]
 #[command(
     name = "quorate-operator",
@@ -48,15 +47,15 @@ pub enum FailurePolicy {
     after_help = "Example, from outside of a cluster:\n  KUBECONFIG=~/.kube/config quorate-operator --namespace default --identity laptop"
 )]
 pub struct Settings {
-    /// Look whether the API server knows our resources and shows them to this account, and end
+    /// Check that the CRDs are installed and that this account can list their resources, then exit
     #[arg(long)]
     pub check: bool,
 
-    /// Work on the resources of this namespace alone; on those of all when absent or empty
+    /// Watch only this namespace; all namespaces when absent or empty
     #[arg(long, env = "QUORATE_NAMESPACE", value_name = "NAMESPACE")]
     pub namespace: Option<String>,
 
-    /// Image of the members whose resource names none
+    /// Image for members whose resource specifies none
     #[arg(
         long,
         env = "QUORATE_DEFAULT_IMAGE",
@@ -75,11 +74,11 @@ pub struct Settings {
     )]
     pub cluster_domain: String,
 
-    /// Where this operator's own pod runs, so that members let it in by NetworkPolicy; absent when it runs outside
+    /// Namespace of the operator's pod, which the members' NetworkPolicies admit; omit it outside the cluster
     #[arg(long, env = "QUORATE_OPERATOR_NAMESPACE", value_name = "NAMESPACE")]
     pub operator_namespace: Option<String>,
 
-    /// Namespace of the lease that says which operator works
+    /// Namespace of the leader election lease
     #[arg(
         long,
         env = "QUORATE_LEASE_NAMESPACE",
@@ -97,7 +96,7 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_LEASE_SECONDS", value_name = "SECONDS", default_value_t = LEASE_SECONDS, value_parser = clap::value_parser!(u8).range(2..=60))]
     pub lease_seconds: u8,
 
-    /// This operator's name in the lease: no two may have the same (a pod's name serves)
+    /// This operator's unique identity in leader election, such as its pod name
     #[arg(long, env = "QUORATE_IDENTITY", value_name = "NAME")]
     pub identity: String,
 
@@ -144,12 +143,12 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_RUNBOOK_URL", value_name = "URL", value_parser = url)]
     pub runbook_url: Option<Uri>,
 
-    /// The instance id of the controller of Argo Rollouts that runs our AnalysisRuns, where it has one; they judge upgrades
-    /// wherever Argo Rollouts is installed and a Prometheus is named
+    /// Instance ID of the Argo Rollouts controller that runs the AnalysisRuns, if it has one; they analyse upgrades when Argo
+    /// Rollouts is installed and --prometheus is set
     #[arg(long, env = "QUORATE_ARGO_INSTANCE_ID", value_name = "ID")]
     pub argo_instance_id: Option<String>,
 
-    /// Resources that are worked on at the same time
+    /// Number of resources that are reconciled concurrently
     #[arg(long, env = "QUORATE_CONCURRENCY", value_name = "NUMBER", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub concurrency: u16,
 
@@ -162,7 +161,7 @@ pub struct Settings {
     )]
     pub listen: SocketAddr,
 
-    /// How a log line looks
+    /// Log format
     #[arg(
         long,
         env = "QUORATE_LOG_FORMAT",
@@ -171,7 +170,7 @@ pub struct Settings {
     )]
     pub log_format: LogFormat,
 
-    /// What is logged, as `info` or `info,quorate_manager=debug`
+    /// Log filter, such as `info` or `info,quorate_manager=debug`
     #[arg(
         long,
         env = "QUORATE_LOG",
@@ -181,7 +180,7 @@ pub struct Settings {
     pub log: String,
 }
 
-/// An empty one is [`Uri::default`]: manifests name every variable, also those that say nothing.
+/// An empty value becomes [`Uri::default`], because the manifests list every variable, even unset ones.
 fn url(text: &str) -> anyhow::Result<Uri> {
     if text.is_empty() {
         return Ok(Uri::default());
@@ -212,10 +211,10 @@ fn url_text(url: Option<&Uri>) -> Option<String> {
 }
 
 impl Settings {
-    /// Logs to standard error from now on.
+    /// Starts logging to standard error.
     ///
     /// # Errors
-    /// When the filter is none, or something logs already.
+    /// If the filter is invalid or a logger is already installed.
     pub fn begin_to_log(&self) -> anyhow::Result<()> {
         let filter =
             EnvFilter::try_new(&self.log).map_err(|error| anyhow::anyhow!("--log: {error}"))?;
@@ -232,7 +231,7 @@ impl Settings {
         Ok(())
     }
 
-    /// The only namespace.
+    /// The watched namespace; `None` for all.
     pub(crate) fn namespace(&self) -> Option<&str> {
         self.namespace.as_deref().filter(|name| !name.is_empty())
     }
@@ -305,12 +304,12 @@ impl Settings {
         }
     }
 
-    /// Who runs our AnalysisRuns, if not the controller without an id.
+    /// The instance ID of the Argo Rollouts controller, if set.
     pub(crate) fn argo_instance_id(&self) -> Option<&str> {
         self.argo_instance_id.as_deref().filter(|id| !id.is_empty())
     }
 
-    /// What builders must know of the surroundings.
+    /// The environment that object builders need.
     pub(crate) fn env(&self, platform: Platform) -> Env {
         Env {
             cluster_domain: self.cluster_domain.clone(),

@@ -6,7 +6,7 @@ use crate::manifests::{NAME, NAMESPACE};
 
 /// Its alerts.
 pub fn slo() -> Slo {
-    // Resources serve on without it: nobody is woken.
+    // Resources keep serving without the operator, so these alerts do not page.
     let alarm = |name, series, when, minutes, summary: &str| Alarm {
         name,
         severity: Severity::Ticket,

@@ -1,4 +1,4 @@
-//! What an earlier `up` kept, read back file by file: one that is torn costs its own object at most.
+//! Loads the stored objects at startup. A corrupt file loses at most its own object.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,22 +10,22 @@ use super::object::{CLAIMS, ObjectKey, is_transient, version_of};
 use crate::resources::{ResourceType, Sorts, Writers};
 use crate::state_dir::{StateDirError, io_error};
 
-/// What is put after the name of a file that is set aside.
+/// The suffix of a quarantined file.
 const SET_ASIDE: &str = ".damaged";
 
 /// What the files hold.
 #[derive(Debug, Default)]
 pub(super) struct Loaded {
     pub objects: BTreeMap<ObjectKey, Value>,
-    /// The highest of all.
+    /// The highest resourceVersion.
     pub version: u64,
     /// Objects that were there and whose file is damaged.
     pub lost: BTreeSet<ObjectKey>,
-    /// What people should hear.
+    /// Warnings for the user.
     pub words: Vec<String>,
 }
 
-/// Where a damaged file of this name goes.
+/// The quarantine path of a damaged file.
 pub(super) fn set_aside(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(SET_ASIDE);
@@ -58,7 +58,7 @@ pub(super) fn load(folder: &Path, sorts: &Sorts) -> Result<Loaded, StateDirError
 impl Loaded {
     fn foreign(&mut self, path: &Path) {
         self.words.push(format!(
-            "{}: nothing that this `quorate` knows; left alone",
+            "{}: unknown to this `quorate`; left alone",
             path.display()
         ));
     }
@@ -82,7 +82,7 @@ impl Loaded {
             return Ok(());
         }
         if name.ends_with(".json.new") {
-            // A write that its `up` did not live to finish: what it replaces is there.
+            // A temporary file from an interrupted write. The previous version is intact.
             return fs::remove_file(file).map_err(io_error("cannot remove", file));
         }
         let Some(object) = name.strip_suffix(".json").filter(|_| file.is_file()) else {
@@ -99,13 +99,13 @@ impl Loaded {
                 self.objects.insert(key, found);
             }
             Ok(_) => {
-                // Perhaps a later version's: what belongs to it must not look like what nobody owns.
+                // Perhaps from a newer release. Its dependents must not be garbage collected.
                 self.foreign(file);
                 self.lost.insert(key);
             }
             Err(error) if is_transient(&key.plural) => {
                 self.words
-                    .push(format!("{key}: its file is damaged ({error}): made again"));
+                    .push(format!("{key}: its file is damaged ({error}): recreated"));
                 fs::remove_file(file).map_err(io_error("cannot remove", file))?;
             }
             Err(error) => {
@@ -119,14 +119,15 @@ impl Loaded {
 
     fn lose(&mut self, resource: &ResourceType, key: ObjectKey, aside: &Path, error: &str) {
         let next = if key.plural == CLAIMS {
-            "its member waits; its data is not touched: remove the file, and the claim is made anew, or put it back from a copy and start `quorate up` again"
+            "its member waits, and its data is untouched: remove the file to recreate the claim, or restore it from a \
+             backup and restart `quorate up`"
         } else if resource.writers == Writers::People {
-            "it waits, and what it owns runs on: apply it again, and it goes on with its identity and its data"
+            "the objects that it owns keep running: apply it again to resume with the same identity and data"
         } else {
-            "it is made again"
+            "it is recreated"
         };
         self.words.push(format!(
-            "{key}: its file is damaged ({error}) and set aside as {}; {next}",
+            "{key}: its file is damaged ({error}) and was moved to {}; {next}",
             aside.display()
         ));
         self.lost.insert(key);
@@ -218,7 +219,7 @@ mod tests {
                         .map(|(key, _)| key)
                         .collect();
                     assert_eq!(here.len(), others.len() - 1, "{key} {torn:?}: {here:?}");
-                    // What belongs to the lost one is not taken for what nobody owns.
+                    // The lost object's dependents are not orphans.
                     assert_eq!(store.orphans(), [], "{key} {torn:?}");
                     let transient = is_transient(&key.plural);
                     let said = store
@@ -295,7 +296,7 @@ mod tests {
                 .all(|path| fs::read_to_string(temp.path().join(path)).unwrap() == "mine")
         );
         assert!(!half.exists());
-        // Nor does what a later version's object owns belong to nobody.
+        // Nor are the dependents of a newer release's object.
         let owner =
             json!([{ "apiVersion": "quorate.dev/v9", "kind": "Mango", "name": "a", "uid": "u" }]);
         let pod = json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "b-0", "ownerReferences": owner } });

@@ -1,4 +1,4 @@
-//! What names an object, and why one is not written.
+//! Object keys and store errors.
 
 use std::path::PathBuf;
 
@@ -6,13 +6,13 @@ use serde_json::Value;
 
 use crate::state_dir::StateDirError;
 
-/// The sort whose objects stand for data.
+/// The resource type whose objects represent data on disk.
 pub(super) const CLAIMS: &str = "persistentvolumeclaims";
 
-/// Which object.
+/// Identifies an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ObjectKey {
-    /// Its sort, as `pods`.
+    /// Its resource type, such as `pods`.
     pub plural: String,
     /// Its namespace.
     pub namespace: String,
@@ -30,7 +30,7 @@ impl ObjectKey {
         }
     }
 
-    /// The key of an object of this sort, by its metadata.
+    /// The key of an object of this type, from its metadata.
     pub(crate) fn of(plural: &str, object: &Value) -> Result<Self, StoreError> {
         let metadata = &object["metadata"];
         let name = metadata["name"].as_str().unwrap_or_default();
@@ -46,7 +46,7 @@ impl ObjectKey {
     }
 }
 
-/// Also what keeps names from leaving their folder.
+/// This check also prevents path traversal.
 fn is_dns_name(name: &str) -> bool {
     let edge = |c: Option<char>| c.is_some_and(|c| c.is_ascii_lowercase() || c.is_ascii_digit());
     name.len() <= 253
@@ -63,40 +63,41 @@ impl std::fmt::Display for ObjectKey {
     }
 }
 
-/// Why an object was not written.
+/// Why a store operation failed.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// There is none.
+    /// The object does not exist.
     #[error("{0} not found")]
     NotFound(ObjectKey),
-    /// There is one already.
+    /// The object already exists.
     #[error("{0} already exists")]
     Exists(ObjectKey),
-    /// It is not the one, or not the version, that was meant.
-    #[error("{0} changed meanwhile; read it again and repeat the change on what it is now")]
+    /// A uid or resourceVersion precondition failed.
+    #[error("{0} changed meanwhile; read it again and retry the change")]
     Conflict(ObjectKey),
-    /// It cannot be an object.
+    /// The object is invalid.
     #[error("{0}")]
     Invalid(String),
-    /// Its file is damaged, and what it stood for may still be there.
-    #[error("{key} is not made anew: its file is damaged and lies in {}; remove it, or put it back from a copy and start `quorate up` again", file.display())]
+    /// The object's file is quarantined, and its data may still exist.
+    #[error("{key} cannot be recreated: its file is damaged and was moved to {}; remove that file, or restore it from a backup and \
+     restart `quorate up`", file.display())]
     SetAside {
         /// The object.
         key: ObjectKey,
         /// The damaged file.
         file: PathBuf,
     },
-    /// It could not be kept.
+    /// The object could not be persisted.
     #[error(transparent)]
     State(#[from] StateDirError),
 }
 
-/// A pod is remade from its StatefulSet and its process, and events only tell.
+/// Pods can be rebuilt from their StatefulSet and process, and events are only informational.
 pub(super) fn is_transient(plural: &str) -> bool {
     matches!(plural, "pods" | "events")
 }
 
-/// None is older than any.
+/// A missing version counts as the oldest.
 pub(super) fn version_of(object: &Value) -> u64 {
     object["metadata"]["resourceVersion"]
         .as_str()

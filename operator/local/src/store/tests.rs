@@ -1,3 +1,5 @@
+//! Tests of the object store.
+
 use super::object::version_of;
 use super::*;
 use crate::resources::sorts;
@@ -110,7 +112,7 @@ fn what_cannot_be_kept_is_refused_and_pods_are_shown_all_the_same() {
     store.create("pods", pod).unwrap();
     store.create("configmaps", config_map("a", "1")).unwrap();
     assert_eq!(store.trouble(), None);
-    // Files where folders should be: nothing can be written, whoever tries.
+    // Files in place of directories make writes fail even for root.
     for folder in ["pods", "configmaps"] {
         fs::remove_dir_all(temp.path().join(folder)).unwrap();
         fs::write(temp.path().join(folder), "").unwrap();

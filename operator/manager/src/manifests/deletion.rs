@@ -1,5 +1,5 @@
-//! Nobody deletes data by a slip: a resource whose volumes go with it is deleted only by who has said so on it. Which one that
-//! is the schema cannot judge, since it is not asked about deletions.
+//! An admission policy against accidental data loss: a resource whose volumes are deleted with it needs a confirmation annotation
+//! before deletion. CRD validation cannot do this, because it does not run on deletes.
 
 use k8s_openapi::api::admissionregistration::v1::{
     MatchCondition, MatchResources, NamedRuleWithOperations, ValidatingAdmissionPolicy,
@@ -15,7 +15,7 @@ use super::metadata::named;
 const CONFIRMATION: &str = "quorate.dev/confirm-deletion";
 const POLICY: &str = "quorate-confirm-deletion";
 
-/// What the API server asks whenever such a resource is to go.
+/// The policy that checks each deletion.
 pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionPolicy> {
     let mut resources = Vec::new();
     for kind in kinds {
@@ -24,7 +24,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
         }
     }
     let only = |what: &str| Some(vec![what.to_owned()]);
-    // Whoever deletes a whole namespace was asked about none of its volumes either, and would wait for ever.
+    // Namespace deletion is exempt: it deletes all volumes anyway, and would otherwise hang forever.
     let confirmed = format!(
         "has(namespaceObject.metadata.deletionTimestamp) || \
          oldObject.metadata.?annotations[?'{CONFIRMATION}'].orValue('') == oldObject.metadata.name"
@@ -66,7 +66,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
     })
 }
 
-/// It holds everywhere.
+/// Binds the policy in all namespaces.
 pub(super) fn binding() -> ValidatingAdmissionPolicyBinding {
     ValidatingAdmissionPolicyBinding {
         metadata: named(POLICY),
@@ -78,7 +78,7 @@ pub(super) fn binding() -> ValidatingAdmissionPolicyBinding {
     }
 }
 
-/// A kind whose volumes can be made again lets them go unless told otherwise.
+/// Whether the kind's volumes hold data worth protecting. Kinds with disposable volumes delete them by default.
 fn holds_data(kind: &dyn AnyKind) -> serde_json::Result<bool> {
     let definition = serde_json::to_value(kind.crd())?;
     let kept = definition.pointer(

@@ -1,4 +1,4 @@
-//! What its objects are called, and where they are.
+//! Names, labels and namespace of the operator's own objects.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 
@@ -7,7 +7,7 @@ pub const NAMESPACE: &str = "quorate-system";
 /// The name of its Deployment, ServiceAccount and roles.
 pub const NAME: &str = "quorate-operator";
 
-/// What its pods have, and all its objects.
+/// Selects the operator's pods and objects.
 pub(super) fn selector() -> LabelSelector {
     LabelSelector {
         match_labels: Some([("app.kubernetes.io/name".to_owned(), NAME.to_owned())].into()),
@@ -15,7 +15,7 @@ pub(super) fn selector() -> LabelSelector {
     }
 }
 
-/// Of an object of the whole cluster.
+/// Metadata of a cluster-scoped object.
 pub(super) fn named(name: &str) -> ObjectMeta {
     ObjectMeta {
         name: Some(name.to_owned()),
@@ -24,7 +24,7 @@ pub(super) fn named(name: &str) -> ObjectMeta {
     }
 }
 
-/// Of one in its namespace.
+/// Metadata of an object in the operator's namespace.
 pub(super) fn inside(name: &str) -> ObjectMeta {
     ObjectMeta {
         namespace: Some(NAMESPACE.to_owned()),
