@@ -1,34 +1,34 @@
-//! What a forecast tells of.
+//! The actions that a dry run predicts.
 
 use serde::{Deserialize, Serialize};
 
-/// Something that will be done, or will be waited with.
+/// A predicted action or wait.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Act {
-    /// What.
+    /// What happens.
     pub doing: Doing,
-    /// The member's pod, or the claim, that it is done to.
+    /// The affected pod or claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// Why, in the operator's words.
+    /// The operator's message.
     pub why: String,
 }
 
-/// What is done.
+/// The type of a predicted action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Doing {
-    /// A member that was not there begins.
+    /// A new member starts.
     Start,
-    /// A member ends, and begins again.
+    /// A member restarts.
     Restart,
-    /// A member ends for good.
+    /// A member is removed.
     Leave,
-    /// An action of this name, as a request to a member.
+    /// The operator executes the action with this name, such as a member request.
     Act(String),
-    /// A predicate of this name says no, for now or for good.
+    /// A safety check refuses, with this refusal name.
     Refuse(String),
-    /// A person is asked; the forecast goes on as if it had been promoted.
+    /// The rollout pauses for approval. The dry run continues as if it were promoted.
     Ask,
 }

@@ -1,4 +1,4 @@
-//! The API server, as far as a resource with several StatefulSets needs it.
+//! A fake API server for one resource and its StatefulSets.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +11,20 @@ use quorate_model::{Change, Rules, adopt, is_terminating, newest_revision, ordin
 use quorate_plan::Object;
 use serde_json::{Value, json};
 
-/// What is kept of one resource's world.
+/// The stored objects of one resource.
 #[derive(Clone, Debug, Default)]
 pub struct Api {
-    /// The last resourceVersion that was given, or UID.
+    /// The counter for resourceVersions and UIDs.
     pub serial: u64,
-    /// What its controllers are like.
+    /// The behaviour of the modelled StatefulSet controller.
     pub rules: Rules,
-    /// Null once it is gone.
+    /// The resource, or null after its deletion.
     pub resource: Value,
     /// Every other object that the resource owns, by kind and name.
     pub objects: BTreeMap<(&'static str, String), Object>,
     /// Its StatefulSets.
     pub sets: BTreeMap<String, StatefulSet>,
-    /// Theirs, by the set's name.
+    /// ControllerRevisions, by StatefulSet name.
     pub revisions: BTreeMap<String, Vec<ControllerRevision>>,
     /// The members.
     pub pods: BTreeMap<String, Pod>,
@@ -43,7 +43,7 @@ impl Api {
         self.serial.to_string()
     }
 
-    /// A user's edit, or the first spec.
+    /// Replaces the spec and increments the generation.
     pub fn edit_spec(&mut self, spec: Value) {
         let version = self.serial();
         let generation = self.generation() + 1;
@@ -52,20 +52,20 @@ impl Api {
         self.resource["metadata"]["resourceVersion"] = json!(version);
     }
 
-    /// A user's word on the resource, beside its spec.
+    /// Sets an annotation on the resource.
     pub fn annotate(&mut self, key: &str, text: &str) {
         let version = self.serial();
         self.resource["metadata"]["annotations"][key] = json!(text);
         self.resource["metadata"]["resourceVersion"] = json!(version);
     }
 
-    /// That of the resource.
+    /// The resource's generation.
     pub fn generation(&self) -> i64 {
         let generation = self.resource["metadata"]["generation"].as_i64();
         generation.unwrap_or(0)
     }
 
-    /// Says how it stands; the resourceVersion that this makes.
+    /// Replaces the status, and returns the new resourceVersion.
     pub fn set_status(&mut self, status: Value) -> String {
         let version = self.serial();
         self.resource["status"] = status;
@@ -83,10 +83,10 @@ impl Api {
         living.is_some_and(|living| is_as(living, set))
     }
 
-    /// Only where it is still what was seen.
+    /// Applies a StatefulSet at the resourceVersion `seen`.
     ///
     /// # Errors
-    /// When it is not.
+    /// A conflict if the stored version differs.
     pub fn apply(
         &mut self,
         wanted: StatefulSet,
@@ -137,10 +137,10 @@ impl Api {
         newest_revision(set, revisions.map_or(&[][..], Vec::as_slice))
     }
 
-    /// One round of the controller for one StatefulSet: the pods that it deletes are left to the caller.
+    /// Runs the StatefulSet controller once. Returns the pods to delete, which the caller deletes.
     ///
     /// # Errors
-    /// When the builders make a set that the model does not follow.
+    /// If the StatefulSet uses a feature that the model does not support.
     pub fn control(&mut self, name: &str, now: Timestamp) -> Result<Vec<String>, String> {
         let Some(set) = self.sets.get(name).cloned() else {
             return Ok(Vec::new());
@@ -187,7 +187,7 @@ impl Api {
         Ok(deleted)
     }
 
-    /// Takes a StatefulSet away and leaves its pods, which the next one of its name adopts.
+    /// Deletes a StatefulSet and orphans its pods, which the next one of that name adopts.
     pub fn orphan(&mut self, set: &str) {
         let gone = self.sets.remove(set).and_then(|set| set.metadata.uid);
         for pod in self.pods.values_mut() {
@@ -196,27 +196,26 @@ impl Api {
         }
     }
 
-    /// Begins the deletion of a pod; its kubelet takes it away.
+    /// Marks a pod as terminating. Its kubelet removes it.
     pub fn delete_pod(&mut self, name: &str, now: Timestamp) {
         if let Some(pod) = self.pods.get_mut(name) {
             pod.metadata.deletion_timestamp.get_or_insert(Time(now));
         }
     }
 
-    /// Somebody deletes the resource.
+    /// Marks the resource as terminating.
     pub fn delete_resource(&mut self, now: Timestamp) {
         let version = self.serial();
         self.resource["metadata"]["deletionTimestamp"] = json!(Time(now));
         self.resource["metadata"]["resourceVersion"] = json!(version);
     }
 
-    /// Whether somebody deleted the resource.
+    /// Whether the resource is terminating or gone.
     pub fn is_deleting(&self) -> bool {
         self.resource.is_null() || !self.resource["metadata"]["deletionTimestamp"].is_null()
     }
 
-    /// What a resource that is being deleted owns goes, its pods by and by, and then the resource itself. The pods that are to
-    /// stop.
+    /// One pass of foreground deletion: owned objects first, and the resource after its last pod. Returns the pods to stop.
     pub fn collect_garbage(&mut self, now: Timestamp) -> Vec<String> {
         let uid = self.resource["metadata"]["uid"].as_str();
         let uid = uid.unwrap_or_default().to_owned();
@@ -236,7 +235,7 @@ impl Api {
         stay.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Claims whose deletion was asked for go with their pods; their UIDs.
+    /// Removes terminating claims whose pods are gone, and returns their UIDs.
     pub fn release_claims(&mut self) -> Vec<String> {
         let pods = &self.pods;
         let gone = self.claims.extract_if(.., |name, claim| {
@@ -247,7 +246,7 @@ impl Api {
     }
 }
 
-/// Whether a living set is what is wanted, as far as anybody would write.
+/// Whether applying `wanted` would change nothing.
 fn is_as(living: &StatefulSet, wanted: &StatefulSet) -> bool {
     let (is, shall) = (&living.metadata, &wanted.metadata);
     living.spec == wanted.spec && is.annotations == shall.annotations && is.labels == shall.labels

@@ -1,4 +1,4 @@
-//! What becomes of objects.
+//! Diffs of the objects before and after a dry run.
 
 use std::collections::BTreeMap;
 
@@ -7,25 +7,25 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use similar::TextDiff;
 
-/// An object that is made, or made another.
+/// An object that is created or changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Changed {
     /// Its kind and name, as `StatefulSet a`.
     pub object: String,
-    /// Whether there is none yet.
+    /// Whether it is created.
     pub is_new: bool,
-    /// The lines that go and come, with those around them, as `diff -u` writes them.
+    /// The unified diff.
     pub lines: String,
 }
 
 /// How many lines around a change are shown.
 const CONTEXT: usize = 2;
 
-/// Objects by kind and name, in the order of application.
+/// YAML by apply order, kind and name.
 pub(crate) type Shown = BTreeMap<(u8, String), String>;
 
-/// Objects as people read them, without what is no part of what is wanted.
+/// Renders objects as YAML, without status and server-managed metadata.
 pub(crate) fn shown(objects: impl Iterator<Item = Object>) -> Shown {
     let shown = objects.map(|object| {
         let key = (
@@ -54,7 +54,7 @@ fn text(object: &Object) -> String {
     serde_saphyr::to_string(&fields).unwrap_or_default()
 }
 
-/// What is other after than before.
+/// The objects that are new or changed in `after`.
 pub(crate) fn between(before: &Shown, after: &Shown) -> Vec<Changed> {
     let changed = after.iter().filter_map(|(key, new)| {
         let old = before.get(key);

@@ -1,4 +1,4 @@
-//! Rounds of the operator until nothing moves any more.
+//! The dry run: reconciles a fake cluster until it reaches a steady state.
 
 use jiff::Timestamp;
 use quorate_engine::{Key, Memory, Round, reconcile};
@@ -12,39 +12,39 @@ use crate::host::Imagined;
 use crate::pods::finish;
 use crate::world::{Before, World};
 
-/// So many rounds without a move are rest; the later ones are far apart, since some waits are long.
+/// Reconciles without a change that count as steady. After `QUICK_ROUNDS`, time advances faster to cover long waits.
 const STILL: u32 = 30;
 const QUICK: u32 = 10;
 
-/// No resource needs as many rounds.
+/// An upper bound that no resource reaches.
 const MOST_ROUNDS: u32 = 5000;
 
-/// What will come of a resource.
+/// The predicted result of applying a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Forecast {
-    /// The objects that are made or changed, in the order of application.
+    /// The objects that are created or changed, in apply order.
     pub objects: Vec<Changed>,
-    /// What is done, in this order.
+    /// The actions, in order.
     pub acts: Vec<Act>,
-    /// Where it comes to rest.
+    /// The steady state at the end.
     pub ending: Ending,
 }
 
-/// How it stands when nothing moves any more.
+/// The state of the resource at the end of a dry run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Ending {
-    /// Whether the resource is as specified.
+    /// Whether it is Ready, and neither progressing nor degraded.
     pub is_ready: bool,
-    /// In words: what it is, or what it waits for.
+    /// The message of the most relevant condition.
     pub message: String,
 }
 
-/// What the operator will do for this resource, if nothing goes wrong that is not wrong already.
+/// Predicts what the operator will do for this resource, assuming no new failures.
 ///
 /// # Errors
-/// When the resource cannot be worked on.
+/// If the resource is invalid.
 pub fn forecast(
     kind: &'static dyn AnyKind,
     mut resource: Value,
@@ -103,7 +103,7 @@ fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
             break;
         }
     }
-    // Others passed by themselves.
+    // Report only the last refusals. Earlier ones were transient.
     for refused in standing {
         let doing = Doing::Refuse(refused.refusal.name().to_owned());
         world.tell(doing, None, &refused.message);
@@ -111,7 +111,7 @@ fn run(world: &mut World, kind: &dyn AnyKind) -> Result<(), String> {
     Ok(())
 }
 
-/// Where a rollout waits for a person, one says that it goes on.
+/// Promotes a paused rollout, as the user would.
 fn promote(world: &mut World) {
     let progress = &world.api.resource["status"]["rollout"]["progress"];
     let Some(since) = progress["since"]
@@ -182,19 +182,19 @@ mod tests {
         })
     }
 
-    /// The few members of each pool that bear a loss.
+    /// The smallest size of each pool that tolerates a failure.
     fn sizes(kind: &dyn AnyKind) -> Vec<i32> {
         let pools = kind.example().pools.iter();
         let few = |members: &[i32]| members.iter().copied().find(|members| *members >= 3);
         pools.map(|pool| few(pool.members).unwrap_or(1)).collect()
     }
 
-    /// What runs when a resource was made, and its status.
+    /// The status and the objects of a newly created resource.
     fn running(kind: &'static dyn AnyKind, members: &[i32]) -> (Value, Before) {
         settled(kind, resource(kind, members, 1), Before::default())
     }
 
-    /// The same when all is done that a resource asks for.
+    /// The status and the objects once a resource has converged.
     fn settled(kind: &'static dyn AnyKind, resource: Value, before: Before) -> (Value, Before) {
         let desired = kind
             .validate(&resource, &env())
@@ -209,7 +209,7 @@ mod tests {
         (world.api.resource["status"].clone(), before)
     }
 
-    /// A resource that runs, and is to run another image.
+    /// A running resource whose spec names a new image.
     fn upgraded(kind: &'static dyn AnyKind, members: &[i32]) -> (Value, Before) {
         let (status, before) = running(kind, members);
         let mut next = resource(kind, members, 2);
@@ -292,7 +292,7 @@ mod tests {
             assert!(told.acts.iter().all(is_paused) && told.acts.len() == 1);
             assert_eq!(told.objects, vec![], "{}", kind.names().kind);
 
-            // One of each pool is away, and nobody else can be spared.
+            // One member of each pool is down, so no other may restart.
             let Observed {
                 members: mut answers,
                 ..

@@ -1,4 +1,4 @@
-//! The imagined world, as the engine's host.
+//! The engine's [`Host`] for a dry run.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::act::Doing;
 use crate::world::World;
 
-/// A round's host: it hears what the operator says of what it does next.
+/// The host of one reconcile. It keeps the last event's message as the reason for the following actions.
 pub(crate) struct Imagined<'w> {
     pub world: &'w mut World,
     said: String,

@@ -1,5 +1,5 @@
-//! What the operator will do, before it does: the engine and the decisions that ship, in a world of objects and members that are
-//! imagined. Nothing goes wrong in it but what is wrong already.
+//! Dry runs for `quorate plan`: the real engine and decisions run against fake objects and members. Existing failures
+//! persist, and no new ones occur.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod act;

@@ -1,4 +1,4 @@
-//! Pods as kubelets show them, and the host's futures, which never wait.
+//! Fake pod status, and an executor for futures that never block.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -17,7 +17,7 @@ pub fn version(pod: &Pod) -> String {
         .unwrap_or_default()
 }
 
-/// The status of a pod that runs, and is of this readiness now.
+/// The status of a running pod with this readiness.
 #[must_use]
 pub fn pod_status(pod: &Pod, ready: bool, now: Timestamp) -> PodStatus {
     let fresh = PodCondition {
@@ -40,7 +40,7 @@ pub fn pod_status(pod: &Pod, ready: bool, now: Timestamp) -> PodStatus {
     }
 }
 
-/// Runs a future whose every wait is over at once.
+/// Polls a future until it completes. It must not depend on a waker.
 pub fn finish<T>(future: impl Future<Output = T>) -> T {
     let mut future = pin!(future);
     let mut context = Context::from_waker(Waker::noop());

@@ -1,4 +1,4 @@
-//! The imagined world: what was found, and what becomes of it as time goes on.
+//! The fake cluster of a dry run: seeded from the observed state, and advanced in simulated time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,13 +17,13 @@ use crate::api::{Api, set_of};
 use crate::changes::{Shown, shown};
 use crate::pods::{pod_status, version};
 
-/// So many requests a second each member answers while it is analysed.
+/// The requests per second that each fake member serves during an analysis.
 const REQUESTS: u64 = 100;
 
-/// What there is before anything is done.
+/// The observed state that a dry run starts from.
 #[derive(Clone, Debug, Default)]
 pub struct Before {
-    /// What belongs to the resource.
+    /// The resource's objects and its members' status.
     pub observed: Observed,
     /// The revisions of its StatefulSets, by their names.
     pub revisions: BTreeMap<String, Vec<ControllerRevision>>,
@@ -40,12 +40,12 @@ pub(crate) struct World {
     rng: Rng,
     /// When each pod's process began, by the pod's UID.
     began: BTreeMap<String, Timestamp>,
-    /// The UIDs of pods that did not answer, and will not.
+    /// The UIDs of unreachable pods, which stay unreachable.
     silent: BTreeSet<String>,
-    /// Pods that are on their way out, and come back.
+    /// Terminating pods that will be recreated.
     restarting: BTreeSet<String>,
     pub acts: Vec<Act>,
-    /// How often anything moved.
+    /// Counts state changes, to detect the steady state.
     pub moves: u64,
 }
 
@@ -89,7 +89,7 @@ impl World {
                 None => drop(silent.insert(pod_uid)),
             }
         }
-        // Whatever is written has a later version than all that was found.
+        // New resourceVersions must exceed all observed ones.
         let versions = stateful_sets.values().map(|set| &set.metadata);
         let versions = versions.filter_map(|metadata| metadata.resource_version.as_deref());
         let versions = versions.chain([text("resourceVersion")]);
@@ -123,14 +123,14 @@ impl World {
         }
     }
 
-    /// The objects that people are told of.
+    /// The objects to diff.
     pub fn objects(&self) -> Shown {
         let sets = self.api.sets.values().cloned();
         let sets = sets.map(quorate_plan::Object::StatefulSet);
         shown(self.api.objects.values().cloned().chain(sets))
     }
 
-    /// What the operator says that it is doing.
+    /// The reason and the message of the `Progressing` condition.
     pub fn progress(&self) -> (&str, &str) {
         let conditions = self.api.resource["status"]["conditions"].as_array();
         let mut conditions = conditions.into_iter().flatten();
@@ -151,7 +151,7 @@ impl World {
         });
     }
 
-    /// An act of which no event told has the reason that the status of its round gives.
+    /// Gives actions without an event the `Progressing` message as their reason.
     pub fn explain(&mut self) {
         let why = self.progress().1.to_owned();
         for act in self.acts.iter_mut().filter(|act| act.why.is_empty()) {
@@ -159,7 +159,7 @@ impl World {
         }
     }
 
-    /// A pod goes, and what is to run comes back.
+    /// Deletes a pod, and records a restart or a removal.
     pub fn take(&mut self, pod: &str, why: &str) {
         let is_going =
             |pod: &k8s_openapi::api::core::v1::Pod| pod.metadata.deletion_timestamp.is_some();
@@ -178,12 +178,12 @@ impl World {
         self.api.delete_pod(pod, self.now);
     }
 
-    /// Time goes on for controllers, kubelets and processes.
+    /// Advances time for controllers, kubelets and members.
     pub fn pass(&mut self, seconds: i64) -> Result<(), String> {
         self.now += jiff::SignedDuration::from_secs(seconds);
         self.end();
         self.start();
-        // A few rounds of the group: it has a leader, and everyone has what it says.
+        // Enough steps for the group to elect a leader and replicate.
         for _ in 0..50 {
             self.members.step(&mut self.rng)?;
         }
@@ -252,7 +252,7 @@ impl World {
         }
     }
 
-    /// Volumes are there as soon, and as large, as they are asked for.
+    /// Binds and resizes all claims at once.
     fn bind(&mut self) {
         for claim in self.api.claims.values_mut() {
             let spec = claim.spec.as_ref();
@@ -263,7 +263,7 @@ impl World {
         }
     }
 
-    /// What a member shows Prometheus.
+    /// A member's Prometheus metrics text.
     pub fn metrics(&self, pod: &str) -> Option<String> {
         let uid = self.api.pods.get(pod)?.metadata.uid.as_ref()?;
         let began = self

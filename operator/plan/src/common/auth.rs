@@ -1,4 +1,4 @@
-//! The clients' password: how members get it, and how a person does.
+//! The client password: how members mount it, and how the user reads it.
 
 use kube::core::ObjectMeta;
 use quorate_api::Auth;
@@ -8,7 +8,7 @@ use crate::pool::{Program, Secret};
 /// Where its Secret is mounted.
 const FOLDER: &str = "/etc/quorate-auth";
 
-/// The program, told where the password is if there is one.
+/// Mounts the password Secret into the program, if there is one.
 pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Program {
     if let Some(auth) = auth {
         let file = format!("{FOLDER}/password");
@@ -22,7 +22,7 @@ pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Progra
     program
 }
 
-/// The line by which a person's shell has it in a variable.
+/// A shell line that exports the password as `variable`.
 pub(crate) fn export(variable: &str, auth: &Auth, meta: &ObjectMeta) -> String {
     let namespace = match meta.namespace.as_deref() {
         None | Some("default") => String::new(),

@@ -1,11 +1,10 @@
-//! The bounds that a schema sets without a rule (lengths, numbers, words): an API server tells them in words of its own,
-//! which nobody hears where there is none.
+//! Checks the OpenAPI bounds of a schema (lengths, ranges, enums), for hosts without an API server.
 
 use serde_json::Value;
 
 use crate::Invalid;
 
-/// Everything in a spec that is outside the bounds of its schema.
+/// All fields of a spec that exceed the bounds of its schema.
 pub(crate) fn exceeded(schema: &Value, spec: &Value) -> Vec<Invalid> {
     let mut faults = Vec::new();
     walk("spec", schema, spec, &mut faults);

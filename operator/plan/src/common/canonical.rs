@@ -1,5 +1,4 @@
-//! One way to write what can be written in several: two specs that mean the same make the same objects, so that an edit which
-//! changes nothing restarts nobody.
+//! Canonical forms. Equivalent specs build identical objects, so an edit without effect restarts no pod.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use quorate_api::{Resources, Toleration, quantity};
 use serde_json::{Value, json};
 
-/// What an API server takes for granted in a pod template, as JSON: to say it is to say nothing.
+/// Pod template fields that the API server defaults, with the default as JSON.
 const GRANTED: [(&str, &str); 26] = [
     ("spec.dnsPolicy", r#""ClusterFirst""#),
     ("spec.schedulerName", r#""default-scheduler""#),
@@ -44,7 +43,7 @@ const GRANTED: [(&str, &str); 26] = [
     ("spec.volumes.*.emptyDir.medium", r#""""#),
 ];
 
-/// Fields of a pod template that say nothing when they hold nothing. Not all are so: an empty `emptyDir` is a volume.
+/// Pod template fields for which empty equals absent. This is not true of all: an empty `emptyDir` is a volume.
 const HOLDERS: [&str; 16] = [
     "affinity",
     "annotations",
@@ -64,10 +63,10 @@ const HOLDERS: [&str; 16] = [
     "securityContext",
 ];
 
-/// Fields whose values are amounts, each by its name.
+/// Fields that map resource names to quantities.
 const AMOUNTS: [&str; 3] = ["limits", "overhead", "requests"];
 
-/// Resources with each amount in its one form. What is limited and not asked for is asked for, as a pod has it in the end.
+/// Canonical quantities. A limit without a request also becomes the request, as in Kubernetes.
 pub(crate) fn resources(given: &Resources) -> Resources {
     let amounts = |amounts: &BTreeMap<String, Quantity>| -> BTreeMap<String, Quantity> {
         let amounts = amounts.iter();
@@ -81,7 +80,7 @@ pub(crate) fn resources(given: &Resources) -> Resources {
     Resources { requests, limits }
 }
 
-/// A list whose order says nothing.
+/// Sorts and deduplicates a list whose order does not matter.
 pub(crate) fn set(given: &[String]) -> Vec<String> {
     let mut set = given.to_vec();
     set.sort();
@@ -89,7 +88,7 @@ pub(crate) fn set(given: &[String]) -> Vec<String> {
     set
 }
 
-/// A toleration without what it says by saying nothing.
+/// Removes a toleration's empty and default fields.
 pub(crate) fn toleration(given: &Toleration) -> Toleration {
     let said = |field: &Option<String>| field.clone().filter(|text| !text.is_empty());
     Toleration {
@@ -100,8 +99,8 @@ pub(crate) fn toleration(given: &Toleration) -> Toleration {
     }
 }
 
-/// A pod template that was merged into `own`: what is granted anyway and empty goes, amounts get their one form. What `own`
-/// says stays, whatever it is.
+/// Canonicalizes a template merged into `own`: drops defaults and empty fields, and normalizes quantities.
+/// Defaults that `own` states are kept.
 pub(crate) fn template(merged: PodTemplateSpec, own: &PodTemplateSpec) -> PodTemplateSpec {
     let (Ok(mut json), Ok(own)) = (serde_json::to_value(&merged), serde_json::to_value(own)) else {
         return merged;
@@ -133,7 +132,7 @@ fn drop_granted(node: &mut Value, own: &Value, steps: &[&str], granted: &Value) 
                 }
             }
         }
-        // A merge adds at the end.
+        // A merge appends, so the indices match those in `own`.
         Value::Array(items) if *step == "*" => {
             for (at, item) in items.iter_mut().enumerate() {
                 drop_granted(item, &own[at], rest, granted);
@@ -143,7 +142,7 @@ fn drop_granted(node: &mut Value, own: &Value, steps: &[&str], granted: &Value) 
     }
 }
 
-/// Takes out what holds nothing, from the inside out.
+/// Removes empty fields bottom-up, and normalizes quantities.
 fn tidy(node: &mut Value) {
     match node {
         Value::Array(items) => items.iter_mut().for_each(tidy),
@@ -256,7 +255,7 @@ mod tests {
         ] {
             assert_eq!(merged(&own, &one), merged(&own, &other), "{one} {other}");
         }
-        // What we say otherwise is changed by who says the default.
+        // Stating the default does override a value that the operator sets.
         let file = json!({ "spec": { "containers": [{ "name": "member", "terminationMessagePolicy": "File" }] } });
         assert_ne!(merged(&own, &file), merged(&own, &json!({})));
         let volume =

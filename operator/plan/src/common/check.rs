@@ -1,11 +1,11 @@
-//! The guards of what no rule of a CRD can see (`rules` has those), as keys of labels and what is in `podOverrides`.
+//! Validation errors, and checks that CRD rules (see `rules`) cannot express, such as label keys.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-/// A field of a resource that does not hold what it must.
+/// A validation error in one field.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {message}")]
 pub struct Invalid {
@@ -20,7 +20,7 @@ pub struct Invalid {
 pub struct Checked<T>(T);
 
 impl<T> Checked<T> {
-    /// Says that `value` was checked just now.
+    /// Wraps a value that the caller has validated.
     pub(crate) fn new(value: T) -> Self {
         Self(value)
     }
@@ -34,7 +34,7 @@ impl<T> Deref for Checked<T> {
     }
 }
 
-/// Everything that is wrong with a resource.
+/// Collects the validation errors of a resource.
 #[derive(Debug, Default)]
 pub(crate) struct Faults(Vec<Invalid>);
 
@@ -44,12 +44,12 @@ impl From<Vec<Invalid>> for Faults {
     }
 }
 
-/// What is said of labels and annotations that no API server takes.
+/// Messages for invalid labels and annotations.
 const NO_KEY: &str = "is no key: write NAME or DOMAIN/NAME, the name of at most 63 letters, digits, '-', '_' and '.'";
 const NO_VALUE: &str = "must be at most 63 letters, digits, '-', '_' and '.', and begin and end with a letter or digit";
 
 impl Faults {
-    /// Notes the labels and annotations below `path` that can be none.
+    /// Validates the labels and annotations below `path`.
     pub(crate) fn metadata(&mut self, path: &str, meta: &ObjectMeta) {
         if let Some(labels) = &meta.labels {
             self.labels(&format!("{path}.labels"), labels);
@@ -59,7 +59,7 @@ impl Faults {
         }
     }
 
-    /// Notes the labels below `path` that cannot be labels.
+    /// Validates label keys and values.
     pub(crate) fn labels(&mut self, path: &str, labels: &BTreeMap<String, String>) {
         self.annotations(path, labels);
         for (key, value) in labels {
@@ -69,14 +69,14 @@ impl Faults {
         }
     }
 
-    /// Notes the annotations below `path` whose keys can be none.
+    /// Validates annotation keys.
     pub(crate) fn annotations(&mut self, path: &str, annotations: &BTreeMap<String, String>) {
         for key in annotations.keys().filter(|key| !is_label_key(key)) {
             self.add(format!("{path}.{key}"), NO_KEY);
         }
     }
 
-    /// Notes what is wrong with a field, and what to write instead.
+    /// Adds an error. The message should say what to write instead.
     pub(crate) fn add(&mut self, field: impl Into<String>, message: impl Into<String>) {
         self.0.push(Invalid {
             field: field.into(),
@@ -84,7 +84,7 @@ impl Faults {
         });
     }
 
-    /// `value`, unless anything is wrong.
+    /// Returns `value` if there are no errors.
     pub(crate) fn unless_any<T>(self, value: T) -> Result<T, Vec<Invalid>> {
         if self.0.is_empty() {
             Ok(value)
@@ -94,18 +94,18 @@ impl Faults {
     }
 }
 
-/// `^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`: what most objects may be called (RFC 1123).
+/// Whether `text` is an RFC 1123 subdomain, as most object names must be: `^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`.
 pub(crate) fn is_dns_subdomain(text: &str) -> bool {
     text.len() <= 253 && text.starts_with(is_lower) && ends_and_holds(text, "-.", is_lower)
 }
 
-/// `^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$`: what a label may hold.
+/// Whether `text` is a non-empty label value: `^[a-zA-Z0-9]([-a-zA-Z0-9_.]*[a-zA-Z0-9])?$`.
 pub(crate) fn is_label_value(text: &str) -> bool {
     let letter = |c: char| c.is_ascii_alphanumeric();
     text.len() <= 63 && text.starts_with(letter) && ends_and_holds(text, "-_.", letter)
 }
 
-/// What a label or an annotation may be called: a name, or a domain, `/` and a name.
+/// Whether `text` is a label or annotation key: `NAME` or `DOMAIN/NAME`.
 pub(crate) fn is_label_key(text: &str) -> bool {
     match text.split_once('/') {
         Some((domain, name)) => is_dns_subdomain(domain) && is_label_value(name),

@@ -1,11 +1,10 @@
-//! How a person opens a member by curl.
+//! Builds example curl commands for a member.
 
 use kube::core::ObjectMeta;
 
 use super::names::{CLIENT, KindNames, PoolName, set_name};
 
-/// The command, and the URL to put behind it. With TLS the certificate has names and the endpoint an address: curl opens the
-/// one and verifies the other.
+/// The command and its base URL. With TLS, curl connects to the endpoint's IP address and verifies the Service's DNS name.
 pub(crate) fn curl(
     names: KindNames,
     pool: PoolName,

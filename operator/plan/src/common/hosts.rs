@@ -1,10 +1,10 @@
-//! Names by which members and Services are found.
+//! DNS names of members and Services.
 
 use super::names::{CLIENT, PEERS, PoolName};
 use super::owner::Owner;
 use crate::Env;
 
-/// The names of the Service for clients, from the shortest to the whole.
+/// The client Service's names, from short to fully qualified.
 pub(crate) fn client_names(owner: &Owner, pool: PoolName, env: &Env) -> Vec<String> {
     names(&format!("{}{CLIENT}", owner.set(pool)), owner, env)
 }
@@ -14,7 +14,7 @@ pub(crate) fn pod_patterns(owner: &Owner, pool: PoolName, env: &Env) -> Vec<Stri
     names(&format!("*.{}{PEERS}", owner.set(pool)), owner, env)
 }
 
-/// What a name may be called, from the shortest to the whole.
+/// All forms of a name, from short to fully qualified.
 fn names(name: &str, owner: &Owner, env: &Env) -> Vec<String> {
     let (namespace, domain) = (owner.namespace(), &env.cluster_domain);
     let ends = [
@@ -26,7 +26,7 @@ fn names(name: &str, owner: &Owner, env: &Env) -> Vec<String> {
     ends.map(|end| format!("{name}{end}")).into()
 }
 
-/// The name of a pod, by which it is found wherever it runs: its IP is another one after every restart.
+/// A pod's stable DNS name. Its IP address changes when it is recreated.
 pub(crate) fn pod_host(owner: &Owner, pool: PoolName, env: &Env, pod: &str) -> String {
     let (set, namespace) = (owner.set(pool), owner.namespace());
     let domain = &env.cluster_domain;

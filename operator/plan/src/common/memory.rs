@@ -1,4 +1,4 @@
-//! Memory that members are known to take when they are full.
+//! Derives the memory request from a member's known peak usage.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +10,8 @@ use super::check::Faults;
 const MEMORY: &str = "memory";
 pub(crate) const MIB: u128 = 1 << 20;
 
-/// The same, with as much memory asked for as a member will take. A limit below that would end it when it is full: `parts` says
-/// what the sum is made of, and `field` which field lowers it.
+/// Raises the memory request to `needed`, and rejects a lower limit, which would get a full member OOM-killed.
+/// For the error message, `parts` explains the sum and `field` names the setting that lowers it.
 pub(crate) fn with_memory(
     resources: &Resources,
     needed: u128,

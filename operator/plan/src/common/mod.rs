@@ -1,4 +1,4 @@
-//! What the builders of several kinds share: how a fragment of a spec is checked, and what it becomes.
+//! Validation and object builders shared by several kinds.
 
 pub(crate) mod auth;
 mod bounds;

@@ -1,23 +1,22 @@
-//! What the objects of a kind, and of each of its pools, are called.
+//! Object names and ports of kinds and pools.
 
 /// The suffix of the headless Service, which is the domain of the members' names.
 pub(crate) const PEERS: &str = "-peers";
-/// What the name of the Service for clients adds to the StatefulSet's.
+/// The suffix of the client Service.
 pub(crate) const CLIENT: &str = "-client";
 
-/// How a kind is known by its objects. No name that people may choose makes two resources share one: `cargo test` holds the
-/// tags of all kinds against each other.
+/// A kind's label, name tag and ports. A test checks that the tags keep the objects of any two resources distinct.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KindNames {
-    /// As the label `app.kubernetes.io/name`, `raft-cluster`.
+    /// The label `app.kubernetes.io/name`, such as `raft-cluster`.
     pub app: &'static str,
-    /// In the names of objects, at most 3 letters: two resources of one name and different kinds live side by side.
+    /// At most 3 letters in object names, so that resources of different kinds can share a name.
     pub tag: &'static str,
     /// Where its members listen, whatever their pool.
     pub ports: &'static [Port],
 }
 
-/// How a pool is called inside its resource.
+/// The names of a pool within its resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PoolName {
     /// As the label `app.kubernetes.io/component`, and in stages.
@@ -29,17 +28,17 @@ pub struct PoolName {
 /// Who may connect to a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
-    /// Everybody; the clients' Service leads there.
+    /// Any client. The client Service exposes it.
     Clients,
     /// The members of the resource.
     Members,
     /// The operator, and the members.
     Operator,
-    /// Everybody, the kubelet before all; no Service for clients leads there.
+    /// The kubelet and any other caller. The client Service does not expose it.
     Kubelet,
 }
 
-/// Where members listen: on their pod's own address.
+/// A port that members listen on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Port {
     /// Its name, by which Services and probes find it.
@@ -62,7 +61,7 @@ impl Port {
     }
 }
 
-/// What the StatefulSet of a pool is called.
+/// The name of a pool's StatefulSet.
 pub(crate) fn set_name(resource: &str, kind: KindNames, pool: PoolName) -> String {
     let tags = [kind.tag, pool.tag].into_iter();
     tags.filter(|tag| !tag.is_empty())

@@ -31,11 +31,11 @@ const OWN_VOLUME: &str =
     "the operator mounts data, config, tmp and tls itself: choose another name";
 const OWN_MOUNT: &str = "the operator mounts something there, above or below: choose another path";
 
-/// Steps into a pod template. A list's item goes by its key; a step that ends in `*` stands for every step that begins so,
-/// and a path for those above and below it too.
+/// A path pattern into a pod template. List items are addressed by merge key, and a trailing `*` matches any suffix.
+/// A mount path also matches its parents and children.
 type Steps = &'static [&'static str];
 
-/// What `podOverrides` must leave alone, and why.
+/// The fields that `podOverrides` must not set, each with the reason.
 pub fn forbidden_overrides(kind: KindNames) -> impl Iterator<Item = (Steps, String)> {
     let ports = kind.ports.iter();
     let ports: Vec<_> = ports
@@ -50,7 +50,7 @@ pub fn forbidden_overrides(kind: KindNames) -> impl Iterator<Item = (Steps, Stri
 
 const PORTS: Steps = &["spec", "containers", "member", "ports"];
 
-/// Of whatever kind.
+/// The fields that are forbidden for every kind.
 const FORBIDDEN: &[(Steps, &str)] = &[
     (&["metadata", "name"], IDENTITY),
     (&["metadata", "generateName"], IDENTITY),
@@ -176,7 +176,7 @@ const FORBIDDEN: &[(Steps, &str)] = &[
         &["spec", "initContainers", "*", "ports", "*", "hostPort"],
         RESTRICTED,
     ),
-    // Of any probe, and of any hook.
+    // In any probe or lifecycle hook.
     (
         &["spec", "containers", "*", "*", "httpGet", "host"],
         RESTRICTED,
@@ -286,7 +286,7 @@ impl Overrides {
                 return Self::default();
             }
         };
-        // The types drop what they do not know, and fill in what they demand: what went and what came is wrong.
+        // Deserializing drops unknown fields and fills in required ones, so a round trip reveals both.
         let understood = serde_json::to_value(&template).unwrap_or_default();
         misunderstood(ROOT, &given, &understood, faults);
         for (pattern, reason) in forbidden_overrides(kind) {
@@ -303,7 +303,7 @@ impl Overrides {
         Self(template)
     }
 
-    /// The template with these over it: objects by field, lists with a key by that key, other lists whole.
+    /// Applies the overrides as a strategic merge: objects by field, keyed lists by key, other lists as a whole.
     pub(crate) fn over(&self, own: PodTemplateSpec) -> PodTemplateSpec {
         if self.0 == PodTemplateSpec::default() {
             return own;
@@ -319,8 +319,7 @@ impl Overrides {
     }
 }
 
-/// What a container needs to be admitted where Pod Security Standards are enforced as `restricted`; what is the same for
-/// all of them, the pod says.
+/// Gives a container the security context that the `restricted` Pod Security Standard requires. The pod sets the rest.
 fn restrict(container: &mut Container) {
     container
         .security_context
@@ -334,8 +333,7 @@ fn restrict(container: &mut Container) {
         });
 }
 
-/// Each has a source, and one that is admitted. Of one without the API server would make an empty folder that nobody asked
-/// for.
+/// Checks that each volume has exactly one source, and an allowed one. Without any, the API server would add an `emptyDir`.
 fn volumes(given: &Value, faults: &mut Faults) {
     for (name, volume) in children(&given["spec"]["volumes"]) {
         let sources: Vec<_> = children(volume)
@@ -427,7 +425,7 @@ fn is(step: &str, name: &str) -> bool {
     }
 }
 
-/// A path's steps, as a kernel walks them.
+/// The components of a path, with `.` and `..` resolved.
 fn places(path: &str) -> Vec<&str> {
     let mut places = Vec::new();
     for place in path.split('/') {
@@ -440,7 +438,7 @@ fn places(path: &str) -> Vec<&str> {
     places
 }
 
-/// Names that an API server refuses, or takes for one where two were meant.
+/// Rejects invalid and duplicate names.
 fn names(given: &Value, faults: &mut Faults) {
     let spec = &given["spec"];
     for list in ["volumes", "containers", "initContainers"] {
@@ -457,7 +455,7 @@ fn names(given: &Value, faults: &mut Faults) {
     }
 }
 
-/// The items of a list with a key: a second one of the same key would be merged into the first.
+/// Rejects duplicate keys in a list, because the merge would combine their items.
 fn once(path: &str, list: &Value, faults: &mut Faults) {
     let mut keys = BTreeSet::new();
     for (key, _) in children(list) {
@@ -467,10 +465,10 @@ fn once(path: &str, list: &Value, faults: &mut Faults) {
     }
 }
 
-/// The longest string that Linux hands to a program, which is `NAME=VALUE` of a variable (MAX_ARG_STRLEN, without its end).
+/// The longest `NAME=VALUE` that Linux passes to a program: MAX_ARG_STRLEN without the terminating NUL.
 const LONGEST_VARIABLE: usize = 131_071;
 
-/// A container with a longer one never starts, and says no more than that a list of arguments is too long.
+/// Rejects oversized variables. The container would fail to start with only "argument list too long".
 fn variables(given: &Value, faults: &mut Faults) {
     let spec = &given["spec"];
     for list in ["containers", "initContainers"] {
@@ -492,7 +490,7 @@ fn variables(given: &Value, faults: &mut Faults) {
     }
 }
 
-/// What a pod template cannot do without, which the API server would say only of the StatefulSet.
+/// Requires an image for added containers. The API server would report that only on the StatefulSet.
 fn incomplete(given: &Value, faults: &mut Faults) {
     let spec = &given["spec"];
     for list in ["containers", "initContainers"] {
@@ -504,7 +502,7 @@ fn incomplete(given: &Value, faults: &mut Faults) {
     }
 }
 
-/// A mount takes a volume by its name: the operator's own, or one of these.
+/// Checks that each mount names one of the operator's volumes or an added one.
 fn mounts(given: &Value, tls: bool, faults: &mut Faults) {
     let spec = &given["spec"];
     let given = children(&spec["volumes"]).map(|(name, _)| name);
@@ -527,7 +525,7 @@ fn mounts(given: &Value, tls: bool, faults: &mut Faults) {
     }
 }
 
-/// The fields of an object, or the items of a list by their merge keys; `item` where they have none of these.
+/// The fields of an object, or the items of a list by merge key. Items without a key are named `item`.
 fn children(node: &Value) -> Box<dyn Iterator<Item = (&str, &Value)> + '_> {
     match node {
         Value::Object(fields) => {

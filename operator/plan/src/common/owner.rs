@@ -1,4 +1,4 @@
-//! Whose an object is: names, labels and the owner reference.
+//! Ownership of objects: names, labels and owner references.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,7 @@ use serde_json::{Value, json};
 use super::check::Faults;
 use super::names::{KindNames, PoolName, set_name};
 
-/// Label of claims and pods: the UID of the resource that they were made for. An earlier resource of the same name left
-/// the others behind.
+/// Label of claims and pods: the UID of their resource. It tells them from those of an earlier resource with the same name.
 pub const OWNER_UID: &str = "quorate.dev/owner-uid";
 
 /// Annotation of pods: a digest of the members' configuration file, so that a change of it is a new revision.
@@ -28,7 +27,7 @@ pub const APP: &str = "app.kubernetes.io/name";
 /// Label of objects: the resource's name. Two resources of different kinds may have the same.
 pub const INSTANCE: &str = "app.kubernetes.io/instance";
 
-/// The resource that objects are made for.
+/// The resource that owns the objects.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
     api_version: String,
@@ -82,7 +81,7 @@ impl Owner {
         &self.name
     }
 
-    /// Where it and its objects live.
+    /// The namespace of the resource and its objects.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
@@ -108,7 +107,7 @@ impl Owner {
             .clone_from(&status.adopted_cluster_id);
     }
 
-    /// What selects the pods of a pool, for all time: a StatefulSet cannot change its selector.
+    /// The selector of a pool's pods. It must never change, because a StatefulSet's selector is immutable.
     pub fn selector(&self, component: &str) -> BTreeMap<String, String> {
         [
             (APP, self.names.app),
@@ -119,14 +118,14 @@ impl Owner {
         .into()
     }
 
-    /// What selects the pods of all pools.
+    /// The selector of the pods of all pools.
     pub(crate) fn all(&self) -> BTreeMap<String, String> {
         [(APP, self.names.app), (INSTANCE, &self.name)]
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into()
     }
 
-    /// The labels of an object: those that select, and who manages it.
+    /// The labels of an object: the selector and `managed-by`.
     pub(crate) fn labels(&self, component: &str) -> BTreeMap<String, String> {
         let mut labels = self.selector(component);
         labels.insert("app.kubernetes.io/managed-by".into(), "quorate".into());
@@ -144,7 +143,7 @@ impl Owner {
         }
     }
 
-    /// What makes an object go when the resource goes.
+    /// The controller owner reference to the resource.
     pub fn owner_reference(&self) -> OwnerReference {
         OwnerReference {
             api_version: self.api_version.clone(),
@@ -168,7 +167,7 @@ pub(crate) fn spec_version(meta: &ObjectMeta, status: Option<&Status>) -> u64 {
     u64::try_from(offset.saturating_add(meta.generation.unwrap_or(0))).unwrap_or(0)
 }
 
-/// What makes an object go when this resource goes, of whatever kind it is.
+/// The controller owner reference to a resource of any kind.
 pub fn owner_reference(resource: &Value) -> Value {
     json!({
         "apiVersion": resource["apiVersion"],
@@ -180,7 +179,7 @@ pub fn owner_reference(resource: &Value) -> Value {
     })
 }
 
-/// The same for a pod, which has a controller beside the resource.
+/// A non-controller owner reference, for a pod that its StatefulSet controls.
 pub fn co_owner_reference(resource: &Value) -> Value {
     let mut owner = owner_reference(resource);
     owner["controller"] = json!(false);
@@ -188,8 +187,8 @@ pub fn co_owner_reference(resource: &Value) -> Value {
     owner
 }
 
-/// Whether a pod is one of the resource with the UID `owner`, whose StatefulSets are these: by its label, with which it
-/// stays known when another hand takes its StatefulSet away; or by an owner, when another hand took the label.
+/// Whether a pod belongs to the resource with the UID `owner` and these StatefulSets. The label or an owner reference
+/// suffices, because an external change may remove either.
 pub fn is_pod_of(pod: &Pod, owner: &str, sets: &BTreeMap<String, StatefulSet>) -> bool {
     let labels = pod.metadata.labels.as_ref();
     let is_marked = labels

@@ -1,4 +1,4 @@
-//! What every member's pod has, whatever its kind.
+//! The parts of the pod spec that are common to all kinds.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,10 @@ pub const ZONE_ANNOTATION: &str = "quorate.dev/zone";
 pub const ZONE_VOLUME: &str = "quorate-zone";
 const NODE: &str = "kubernetes.io/hostname";
 
-/// The user, and group, of every pod of ours, which our image calls `nonroot`: nothing of the node is ever its own.
+/// The user and group ID of all pods, `nonroot` in the image. It owns no file on the node.
 pub const USER: i64 = 65532;
 
-/// Checks of `spec.pods` what no rule does.
+/// Validates the parts of `spec.pods` that CRD rules do not cover.
 pub(crate) fn checked(pods: &Pods, faults: &mut Faults) -> Checked<Pods> {
     for (at, toleration) in pods.tolerations.iter().enumerate() {
         let exists = toleration.operator.as_deref() == Some("Exists");
@@ -52,7 +52,7 @@ pub(crate) fn checked(pods: &Pods, faults: &mut Faults) -> Checked<Pods> {
     })
 }
 
-/// Checks `spec.resources`, whose names no rule knows.
+/// Validates `spec.resources`, whose keys CRD rules cannot enumerate.
 pub(crate) fn checked_resources(resources: &Resources, faults: &mut Faults) -> Checked<Resources> {
     for (block, amounts) in [
         ("requests", &resources.requests),
@@ -134,7 +134,7 @@ pub(crate) fn pod_spec(
     }
 }
 
-/// What Pod Security Standards call `restricted`, and a root file system that nothing writes to.
+/// The `restricted` Pod Security Standard, plus a read-only root file system.
 pub(crate) fn restricted() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
@@ -181,7 +181,7 @@ fn spread(
     }
 }
 
-/// Spread bounds the skew, which two members on one of two nodes do not exceed; this asks for an empty node first.
+/// Prefers nodes without a member. Topology spread only bounds the skew, which allows two members on one of two nodes.
 fn apart(selector: &BTreeMap<String, String>) -> Affinity {
     let term = same_node(selector);
     Affinity {

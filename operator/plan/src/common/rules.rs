@@ -1,5 +1,5 @@
-//! The rules of a kind, which are those of its CRD: the embedded host has no API server to hold them, and a real one may
-//! still keep what an older CRD let in.
+//! Evaluates a CRD's CEL rules in process. The embedded host has no API server, and a real one may still store resources
+//! that an older CRD accepted.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -17,16 +17,16 @@ use serde_json::{Value, json};
 use super::bounds;
 use crate::Invalid;
 
-/// So many verdicts are remembered; then all are forgotten, and come back as they are asked for.
+/// The cache is cleared when it reaches this size.
 const REMEMBERED: usize = 2_000;
 
 /// The rules of the CRD of `K`.
 pub(crate) struct Rules<K> {
-    /// The fields that rules take for quantities, as JSON pointers.
+    /// The fields that rules parse as quantities, as JSON pointers.
     quantities: &'static [&'static str],
     compiled: OnceLock<Compiled>,
-    /// By name and spec, what came of it. A judgement costs as much as the rest of a round, and a resource is looked at
-    /// every few seconds. Not by generation: a change that is asked for has still the old one.
+    /// Results by name and spec. Evaluation costs as much as the rest of a reconcile, which runs every few seconds.
+    /// The generation is not a usable key: an update under validation still has the old one.
     verdicts: Mutex<BTreeMap<String, Vec<Invalid>>>,
     kind: PhantomData<fn() -> K>,
 }
@@ -41,7 +41,7 @@ where
     K: CustomResourceExt + Resource<DynamicType = ()> + HasSpec,
     K::Spec: Serialize,
 {
-    /// None is compiled yet: that takes some milliseconds.
+    /// The rules are compiled on first use, which takes a few milliseconds.
     pub(crate) const fn new(quantities: &'static [&'static str]) -> Self {
         Self {
             quantities,
@@ -51,7 +51,7 @@ where
         }
     }
 
-    /// Everything that an API server would refuse of a new resource, in the rules' words.
+    /// The errors that an API server would return on create.
     pub(crate) fn faults(&self, resource: &K) -> Vec<Invalid> {
         let name = &resource.meta().name;
         let judged = serde_json::to_string(&(name, resource.spec())).unwrap_or_default();
@@ -68,7 +68,7 @@ where
         verdict
     }
 
-    /// Everything that the transition rules forbid of a change.
+    /// The errors from transition rules on update.
     pub(crate) fn faults_of_change(&self, old: &K, new: &K) -> Vec<Invalid> {
         let (old, new) = (self.comparable(old), self.comparable(new));
         let broken = validate_compiled(&self.compiled().rules, &new, Some(&old));
@@ -100,8 +100,7 @@ where
         })
     }
 
-    /// The validator's arithmetic overflows where a quantity has an exponent beyond reason. What ours cannot read is no
-    /// quantity for it either; a negative one is none to begin with.
+    /// Blanks unparsable and negative quantities, so that the rules reject them. The CEL validator overflows on huge exponents.
     fn comparable(&self, resource: &K) -> Value {
         let mut object = seen_by_rules(resource);
         for pointer in self.quantities {
@@ -116,7 +115,7 @@ where
     }
 }
 
-/// What rules can see: of the metadata only the name.
+/// The object as CEL rules see it: only the name is visible in the metadata.
 fn seen_by_rules<K>(resource: &K) -> Value
 where
     K: Resource<DynamicType = ()> + HasSpec,
@@ -130,14 +129,14 @@ where
     })
 }
 
-/// The validator walks the schema in the order of a hash.
+/// Sorts the errors, because the validator walks the schema in hash order.
 fn in_order(broken: impl Iterator<Item = ValidationError>) -> Vec<Invalid> {
     let mut faults: Vec<_> = broken.map(fault).collect();
     faults.sort_by(|a, b| (&a.field, &a.message).cmp(&(&b.field, &b.message)));
     faults
 }
 
-/// A rule about several fields stands where it sees them all, and its words begin with the one to mend.
+/// A rule over several fields is attached to their parent, and its message begins with the field to fix.
 fn fault(error: ValidationError) -> Invalid {
     let path = error.field_path;
     let named = error.message.split([' ', ':']).next().unwrap_or_default();

@@ -10,8 +10,7 @@ use quorate_api::Storage;
 use super::check::Checked;
 use super::owner::{OWNER_UID, Owner};
 
-/// The claim that each pod of a pool gets. Its size is the one that the living StatefulSet was made with, if there is
-/// one: claim templates are immutable, and what grows is the claims.
+/// A pool's claim template. It keeps the live StatefulSet's size, if any: templates are immutable, so the claims are resized.
 pub(crate) fn claim_template(
     volume: &str,
     component: &str,

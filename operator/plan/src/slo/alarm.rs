@@ -1,4 +1,4 @@
-//! Alarms: what people are told of beside objectives.
+//! Threshold alerts, which complement the SLO burn-rate alerts.
 
 use super::burn::span;
 use super::rules::{Alert, Severity, annotations};
@@ -6,51 +6,51 @@ use super::series::{Series, Whose};
 
 const DAY: u32 = 24 * 60 * 60;
 
-/// So far ahead it is looked whether something will fall short.
+/// How far ahead [`When::WillBeBelow`] predicts.
 pub(super) const AHEAD: u32 = 4 * DAY;
 
-/// What members show that people should know.
+/// The specification of a threshold alert on a member metric.
 #[derive(Clone, Debug)]
 pub struct Alarm {
-    /// What it is called, as its runbook: `docs/runbooks/NAME.md`.
+    /// The alert name. Its runbook is `docs/runbooks/NAME.md`.
     pub name: &'static str,
-    /// How loudly it is said.
+    /// Page or ticket.
     pub severity: Severity,
-    /// What is looked at.
+    /// The series to evaluate.
     pub series: Series,
-    /// By these labels each is looked at for itself; the sum, if there are none.
+    /// The labels to group by. Without any, the sum is evaluated.
     pub by: &'static [&'static str],
-    /// What is wrong with it.
+    /// The firing condition.
     pub when: When,
-    /// For how many minutes it must have been so.
+    /// The rule's `for` duration.
     pub minutes: u32,
-    /// In words, which may hold `{{ $labels.LABEL }}`.
+    /// The summary annotation, which may contain `{{ $labels.LABEL }}`.
     pub summary: String,
 }
 
-/// What is wrong with a series.
+/// The condition under which an alert fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
-    /// It is not there.
+    /// The series is absent.
     Absent,
-    /// None of it is above, or it is not there.
+    /// No series is above this value, or none exists.
     NoneAbove(i64),
-    /// It is below.
+    /// The value is below this threshold.
     Below(i64),
-    /// It is above.
+    /// The value is above this threshold.
     Above(i64),
-    /// It will be below in four days if it goes on as in the last hours.
+    /// The trend of the last six hours falls below this threshold within four days.
     WillBeBelow(i64),
-    /// Less than a quarter is left of what there was within two weeks.
+    /// The value is below a quarter of its two-week maximum.
     Dwindled,
-    /// It counts.
+    /// The counter increases.
     Counts,
-    /// It has several values of this label.
+    /// This label has more than one value.
     Various(&'static str),
 }
 
 impl Alarm {
-    /// What every kind has whose pools have so many members together.
+    /// The alerts common to all kinds. `members` is the total over all pools.
     pub(super) fn of_all(members: i32, has_certificates: bool) -> Vec<Self> {
         let there = || Series::of("quorate_build_info");
         let mut alarms = vec![
@@ -100,7 +100,7 @@ impl Alarm {
         alarms
     }
 
-    /// Its rule.
+    /// The Prometheus alerting rule.
     pub(super) fn alert(&self, whose: &Whose) -> Alert {
         let series = self.series.selector(whose);
         let each = |function: &str, of: &str| match self.by {

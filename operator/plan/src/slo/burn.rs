@@ -1,5 +1,5 @@
-//! How fast a budget of failures may burn before somebody is told: as in the workbook on site reliability, over a long time,
-//! so that it matters, and over a short one, so that it still goes on.
+//! Multiwindow, multi-burn-rate alerts, as in the Site Reliability Workbook. The long window shows that the burn is
+//! significant, and the short one that it is still going on.
 
 use super::rules::Severity;
 
@@ -7,17 +7,17 @@ const MINUTE: u32 = 60;
 const HOUR: u32 = 60 * MINUTE;
 const DAY: u32 = 24 * HOUR;
 
-/// Seconds over which rates are taken.
+/// The window of the recorded rates, in seconds.
 pub(super) const SHORTEST: u32 = 5 * MINUTE;
 
-/// What is told when the budget burns so fast.
+/// A burn rate threshold with its windows and severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Burn {
-    /// Tenths of the speed at which the budget lasts just as long as it is for.
+    /// The burn rate in tenths. At rate 1, the error budget lasts exactly the SLO window.
     pub tenths: u32,
-    /// In seconds.
+    /// The long window, in seconds.
     pub long: u32,
-    /// In seconds.
+    /// The short window, in seconds.
     pub short: u32,
     pub severity: Severity,
 }
@@ -40,12 +40,12 @@ const fn burn(tenths: u32, long: u32, short: u32, severity: Severity) -> Burn {
 }
 
 impl Burn {
-    /// The share of requests that fails at this speed, of whose like so many in 100,000 may.
+    /// The error ratio at this burn rate, given the allowed failures per 100,000 requests.
     pub fn share(self, may_fail: u32) -> String {
         decimal(u64::from(self.tenths) * u64::from(may_fail), 6)
     }
 
-    /// How long a budget for so many days lasts at this speed, in words.
+    /// How long an error budget of `days` lasts at this rate, as text.
     pub fn lasts(self, days: i64) -> String {
         match days.saturating_mul(240) / i64::from(self.tenths) {
             hours if hours % 24 == 0 && hours > 48 => format!("{} days", hours / 24),
@@ -54,7 +54,7 @@ impl Burn {
     }
 }
 
-/// Seconds in Prometheus' words, as `5m`.
+/// Formats seconds as a Prometheus duration, such as `5m`.
 pub(super) fn span(seconds: u32) -> String {
     let units = [(DAY, "d"), (HOUR, "h"), (MINUTE, "m")];
     let unit = units
@@ -64,7 +64,7 @@ pub(super) fn span(seconds: u32) -> String {
     format!("{}{name}", seconds / size)
 }
 
-/// A number that was multiplied by ten so often, exactly: no float would write all of them shortly.
+/// Formats `number / 10^tens` exactly, which a float would not.
 pub(super) fn decimal(number: u64, tens: u32) -> String {
     let one = 10_u64.pow(tens);
     let width = tens as usize;

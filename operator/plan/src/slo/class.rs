@@ -1,26 +1,26 @@
-//! Classes of requests: all that a kind says of them.
+//! Request classes: the metrics from which a kind's SLIs are computed.
 
 use super::series::Series;
 
 /// A class of requests, as members count them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Class {
-    /// What `spec.slo.classes` calls it.
+    /// Its key in `spec.slo.classes`.
     pub name: &'static str,
-    /// The counter of all of them.
+    /// The counter of all requests.
     pub all: Series,
-    /// The counter of those that were not served though nothing was wrong with them.
+    /// The counter of valid requests that failed.
     pub failed: Series,
-    /// How long they took.
+    /// The latency histogram.
     pub seconds: Histogram,
 }
 
-/// A histogram of seconds whose steps double.
+/// A latency histogram whose bucket bounds double.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Histogram {
     /// Its series, without `_bucket` and `_count`.
     pub series: Series,
-    /// The first step, in nanoseconds.
+    /// The first bucket's upper bound, in nanoseconds.
     pub first: u64,
 }
 
@@ -44,7 +44,7 @@ impl Class {
 }
 
 impl Histogram {
-    /// The step that is meant by so many milliseconds, in nanoseconds.
+    /// The smallest bucket bound at or above `milliseconds`, in nanoseconds.
     pub(super) fn step(&self, milliseconds: i64) -> u64 {
         let wanted = milliseconds.unsigned_abs().saturating_mul(1_000_000);
         let mut step = self.first.max(1);

@@ -1,4 +1,4 @@
-//! What a member has counted, read from what it shows Prometheus: the very series of which objectives are made.
+//! Reads SLI counts from a member's `/metrics` text, using the same series as the alert rules.
 
 use super::objective::{Failures, Objective};
 use super::series::Series;
@@ -11,7 +11,7 @@ pub(crate) struct Count {
 }
 
 impl Count {
-    /// Both together.
+    /// The sum of both counts.
     pub fn and(self, other: Self) -> Self {
         Self {
             requests: self.requests.saturating_add(other.requests),
@@ -19,7 +19,7 @@ impl Count {
         }
     }
 
-    /// What came since. A process that was restarted counts from nothing.
+    /// The increase since `before`. After a counter reset, that is the whole count.
     pub fn since(self, before: Self) -> Self {
         if self.requests < before.requests || self.missed < before.missed {
             return self;
@@ -32,7 +32,7 @@ impl Count {
 }
 
 impl Objective {
-    /// What a member has counted of it, by the text of its `/metrics`.
+    /// This objective's counts in a member's `/metrics` text.
     pub(crate) fn count(&self, shown: &str) -> Count {
         let requests = self.requests.sum(shown);
         let missed = match &self.failures {
@@ -44,7 +44,7 @@ impl Objective {
 }
 
 impl super::Slo {
-    /// What a member shows Prometheus that has answered so many requests of each class, of which so many missed every objective.
+    /// Fake `/metrics` text with `requests` per class, of which `missed` miss every objective.
     pub fn shown(&self, requests: u64, missed: u64) -> String {
         let lines = self.objectives.iter().flat_map(|objective| {
             let line = |series: &Series, count: u64| {
@@ -79,8 +79,7 @@ impl Series {
         mine.sum::<f64>().max(0.0) as u64
     }
 
-    /// Whether labels, as they are written, are those of one of these series. No value that is looked for needs an escape, so
-    /// that none can be found inside of another.
+    /// Whether a label string matches this selector. No wanted value needs escaping, so none can match inside another value.
     fn has(&self, labels: &str) -> bool {
         let mut own = self.labels();
         own.all(|(label, values)| {

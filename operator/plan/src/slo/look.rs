@@ -1,5 +1,4 @@
-//! What Argo Rollouts asks Prometheus of a new revision: the objectives of which alerts are made, of what its members have
-//! answered since its analysis began.
+//! The PromQL queries of an AnalysisRun. They evaluate the alerts' objectives on the canaries, over the analysis window.
 
 use serde_json::{Value, json};
 
@@ -8,39 +7,39 @@ use super::objective::Objective;
 use super::series::Whose;
 use crate::common::owner::Owner;
 
-/// So often it is looked whether it is evident already that a revision does not do.
+/// The target number of measurements per analysis, so that a clear failure ends it early.
 const LOOKS: u64 = 10;
 
-/// So many seconds later is looked: a run may be made before its time begins, which is written in whole seconds, and its last look must
-/// come after the end.
+/// Delays the measurements. A run may be created before its window starts, which is rounded to whole seconds, and the last
+/// measurement must come after the window ends.
 const LATER: u64 = 3;
 
 /// The metric of a run that says whether there were enough requests.
 const ANSWERED: &str = "answered";
 
-/// Whom to look at, and how.
+/// The members to compare, and the limits of the comparison.
 pub(crate) struct Look {
     all: Whose,
     new: Whose,
-    /// Whom they are held against; where there is nobody, all are judged.
+    /// The control group. Without one, all members are evaluated.
     others: Option<Whose>,
     bounds: Bounds,
 }
 
-/// For how long, and what counts.
+/// The window and the minimum sample sizes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
     pub seconds: u64,
-    /// When it is over, in seconds since 1970: Prometheus counts from the same beginning whenever it is asked.
+    /// The end of the window in Unix seconds, so that every measurement covers the same range.
     pub until: i64,
-    /// Fewer failures are none.
+    /// Fewer failures are ignored.
     pub min_failures: u64,
-    /// Fewer answers tell nothing.
+    /// With fewer requests, the result is inconclusive.
     pub least_answered: u64,
 }
 
 impl Look {
-    /// At members of these StatefulSets with these revisions, held against the others.
+    /// Compares the members of these StatefulSets that run one of `revisions` with the others.
     pub fn at<'s>(
         owner: &Owner,
         sets: impl Iterator<Item = &'s str>,
@@ -56,7 +55,7 @@ impl Look {
         }
     }
 
-    /// What the others answer depends on them too.
+    /// Evaluates all members, because every response depends on a canary that leads.
     pub fn while_they_lead(self) -> Self {
         Self {
             others: None,
@@ -74,7 +73,7 @@ impl Look {
                 "initialDelay": format!("{}s", interval + LATER),
                 "interval": format!("{interval}s"),
                 "count": self.bounds.seconds.div_ceil(interval),
-                // Until the end nothing is told but what is evident. Who is no worse than the others may be none of the faults.
+                // Only clear failures are reported early. A canary no worse than the stable members is inconclusive.
                 "successCondition": "len(result) == 0",
                 "failureCondition": "len(result) > 0 && result[0] > 1",
                 "provider": { "prometheus": { "address": prometheus, "query": self.excess(objective, &answered) } },
@@ -91,7 +90,7 @@ impl Look {
         of_objectives.chain([enough]).collect()
     }
 
-    /// How many times as many miss it as may, or as twice the share that the others miss; nothing where that is no fault.
+    /// The miss ratio divided by the tolerated one: the objective's, or twice that of the stable members. Empty if it passes.
     fn excess(&self, objective: &Objective, answered: &str) -> String {
         let may_fail = decimal(objective.may_fail.into(), 5);
         let of = |whose: &Whose| {
@@ -121,7 +120,7 @@ impl Look {
         )
     }
 
-    /// How many requests they answered.
+    /// The number of requests that the canaries served.
     fn answered(&self, objectives: &[Objective]) -> String {
         let all = objectives.iter().filter(|objective| objective.is_of_all());
         let sums = all.map(|objective| {
@@ -137,7 +136,7 @@ impl Look {
 }
 
 impl Objective {
-    /// What the metric of a run is called that judges it.
+    /// The name of this objective's metric in an AnalysisRun.
     pub(crate) fn name(&self) -> String {
         let label = |label| self.labels.get(label).map_or("", String::as_str);
         format!("{}-{}", label("class"), label("objective"))
@@ -155,7 +154,7 @@ mod tests {
     use crate::slo::rules::Labels;
     use crate::slo::series::{REVISION, written};
 
-    /// Of a minute.
+    /// A one-minute window.
     const BOUNDS: Bounds = Bounds {
         seconds: 60,
         until: 60,
@@ -167,7 +166,7 @@ mod tests {
         Whose::of_deployment("Cache", "default", "demo")
     }
 
-    /// Requests in five seconds by a member, of which so many fail.
+    /// A member's series with `all` requests per five seconds, of which `failed` fail.
     fn answers(pod: &str, revision: &str, all: u32, failed: u32) -> [Value; 2] {
         [("2xx", all - failed), ("5xx", failed)].map(|(status, each)| {
             let labels = [
@@ -201,7 +200,7 @@ mod tests {
         };
         let sample = |value: u32| json!([{ "labels": "{}", "value": value }]);
         let nothing = || json!([]);
-        // A thousandth may fail; in tenths, since promtool compares to the last bit.
+        // The objective allows 0.1%. Values are rounded to tenths, because promtool compares floats exactly.
         let cases = [
             (
                 "a fifth fails",
@@ -211,14 +210,14 @@ mod tests {
                 sample(2000),
             ),
             (
-                "it does for all",
+                "all members fail",
                 (100, 20),
                 (100, 20),
                 nothing(),
                 sample(5),
             ),
-            ("few ask", (10, 5), (100, 0), nothing(), nothing()),
-            ("few fail", (100, 0), (100, 20), nothing(), nothing()),
+            ("too few requests", (10, 5), (100, 0), nothing(), nothing()),
+            ("only stable members fail", (100, 0), (100, 20), nothing(), nothing()),
         ];
         let tests = cases.map(|(name, new, others, early, late)| {
             let series = [
@@ -229,7 +228,7 @@ mod tests {
                 let expr = format!("round(10 * ({}))", query(0));
                 json!({ "expr": expr, "eval_time": at, "exp_samples": expected })
             });
-            // Nobody showed how long it took.
+            // There are no latency series.
             let slow = json!({ "expr": query(1), "eval_time": "60s", "exp_samples": [] });
             let answered = format!("round({}, 10)", query(2));
             let answered =

@@ -1,6 +1,5 @@
-//! What a resource promises and how it is watched, stated once: recording rules, alerts, and the tests of both are made of it,
-//! so that they cannot disagree. A kind says what its members count of each class of requests, and what else people should
-//! know of.
+//! SLOs and monitoring. Recording rules, alerts and their tests are generated from one definition, so they cannot disagree.
+//! A kind supplies its request classes and its own threshold alerts.
 
 mod alarm;
 mod budget;
@@ -42,7 +41,7 @@ pub(crate) use look::{Bounds, Look};
 pub(crate) use objective::Objective;
 use series::Whose;
 
-/// What a resource promises, and how it is watched.
+/// A resource's SLOs, alerts and dashboard.
 #[derive(Clone, Debug)]
 pub struct Slo {
     whose: Whose,
@@ -52,13 +51,13 @@ pub struct Slo {
     alarms: Vec<Alarm>,
     /// Builds the kind's own dashboard panels. A reconcile does not need them.
     panels: fn() -> KindPanels,
-    /// Of the object that holds the rules.
+    /// The metadata of the object that holds the rules.
     metadata: ObjectMeta,
     options: RuleOptions,
 }
 
 impl Slo {
-    /// That of a resource with these pools, whose members count these classes of requests, with alarms of its kind's own.
+    /// For a resource with these pools, request classes and kind-specific alerts.
     pub(crate) fn of(
         pools: &[Pool],
         classes: Vec<Class>,
@@ -84,7 +83,7 @@ impl Slo {
         }
     }
 
-    /// That of a Deployment of ours that answers no clients: alarms alone.
+    /// For a Deployment that serves no clients, and so has only threshold alerts.
     pub fn of_deployment(kind: &str, namespace: &str, name: &str, alarms: Vec<Alarm>) -> Self {
         Self {
             whose: Whose::of_deployment(kind, namespace, name),
@@ -104,7 +103,7 @@ impl Slo {
         Self { options, ..self }
     }
 
-    /// What Prometheus records and tells.
+    /// The recording and alerting rules.
     pub fn rules(&self) -> Rules {
         let (soon, late) = (times(Severity::Page), times(Severity::Ticket));
         let rates = self.objectives.iter();
@@ -141,7 +140,7 @@ impl Slo {
         rules
     }
 
-    /// The rules as an object of the API server, which goes with the resource.
+    /// The rules as a Kubernetes object that the resource owns.
     pub fn object(&self, form: RulesAs) -> Object {
         let mut metadata = self.metadata.clone();
         let labels = metadata.labels.get_or_insert_default();
@@ -149,8 +148,7 @@ impl Slo {
         self.rules().object(metadata, form)
     }
 
-    /// Tests of the rules in a file of this name, for promtool: each alert is told, is not told when it is just not due, and
-    /// ends.
+    /// promtool tests for the rule file `rules`: each alert fires, stays silent just below its threshold, and resolves.
     pub fn trials(&self, rules: &str) -> Trials {
         trial::trials(
             rules,
@@ -190,12 +188,12 @@ impl Slo {
     }
 }
 
-/// Those of all pools of a resource, of which this is the first.
+/// The metric target that covers all pools.
 fn whose(first: &Pool, pools: &[Pool]) -> Whose {
     Whose::of(&first.owner, pools.iter().map(|pool| pool.set.as_str()))
 }
 
-/// What a resource with these pools promises of each class of requests.
+/// The objectives of every request class.
 pub(crate) fn objectives(pools: &[Pool], classes: &[Class]) -> Vec<Objective> {
     let Some(first) = pools.first() else {
         return Vec::new();
@@ -206,7 +204,7 @@ pub(crate) fn objectives(pools: &[Pool], classes: &[Class]) -> Vec<Objective> {
     objectives.collect()
 }
 
-/// The seconds over which alerts of this severity look back.
+/// The windows, in seconds, of the alerts with this severity.
 fn times(severity: Severity) -> BTreeSet<u32> {
     let burns = BURNS.iter().filter(|burn| burn.severity == severity);
     burns.flat_map(|burn| [burn.short, burn.long]).collect()

@@ -1,4 +1,4 @@
-//! Rules as an object of the API server.
+//! Wraps Prometheus rules in a PrometheusRule or a ConfigMap.
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -10,12 +10,12 @@ use crate::{APP, INSTANCE, Object, PrometheusRule};
 /// The file's name in the ConfigMap.
 const FILE: &str = "rules.yaml";
 
-/// As what a cluster takes rules.
+/// The type of object that holds the rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RulesAs {
-    /// For the Prometheus operator, which hands them to its Prometheus.
+    /// For the Prometheus operator.
     PrometheusRule,
-    /// As a file, for who mounts it.
+    /// A rule file to mount into Prometheus.
     ConfigMap,
 }
 
@@ -61,7 +61,7 @@ impl Rules {
                 Object::PrometheusRule(PrometheusRule::new(metadata, spec))
             }
             RulesAs::ConfigMap => {
-                // Where lines are broken would depend on how long names are.
+                // Line folding would depend on the length of names.
                 let whole = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
                 let file = serde_saphyr::to_string_with_options(self, whole).unwrap_or_default();
                 Object::ConfigMap(ConfigMap {

@@ -1,4 +1,4 @@
-//! An objective: so many requests of a class are served, or answered in time.
+//! Availability and latency objectives, with their recording rules and burn-rate alerts.
 
 use quorate_api as api;
 
@@ -12,22 +12,22 @@ pub(super) const FAILURES: &str = "quorate:failures:rate5m";
 pub(super) const BUDGET: &str = "quorate:budget_left:ratio";
 pub(super) const TARGET: &str = "quorate:slo_target:ratio";
 
-/// What is left of the budget of each resource, of the objective that fares worst, by `kind`, `namespace` and `name`.
+/// Query for each resource's remaining error budget, of its worst objective, by `kind`, `namespace` and `name`.
 pub const BUDGETS_LEFT: &str = "min by (kind, namespace, name) (quorate:budget_left:ratio)";
-/// The resources whose budget burns so fast that somebody is paged.
+/// Query for the resources with a firing burn-rate page.
 pub const BUDGETS_BURNING: &str = "count by (kind, namespace, name) (ALERTS{alertstate=\"firing\",severity=\"page\",\
     alertname=~\"QuorateRequestsFail|QuorateRequestsSlow\"})";
 
 /// One objective of a resource.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Objective {
-    /// What its series are labelled with.
+    /// The labels of its recorded series.
     pub(super) labels: Labels,
     /// How many of 100,000 requests may fail.
     pub may_fail: u32,
     /// The name of its alerts.
     pub(super) alert: &'static str,
-    /// What fails, in words.
+    /// Describes a miss, for messages.
     pub fault: String,
     pub(super) requests: Series,
     pub(super) failures: Failures,
@@ -36,9 +36,9 @@ pub(crate) struct Objective {
 /// How members count failures.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Failures {
-    /// By themselves.
+    /// A counter of the failures.
     These(Series),
-    /// With the others: these are no failures.
+    /// A counter of the successes. All other requests are failures.
     AllBut(Series),
 }
 
@@ -77,12 +77,12 @@ impl Objective {
         ]
     }
 
-    /// Whether its requests are all of their class: the others are only those that were timed.
+    /// Whether it covers all requests of its class. A latency objective covers only timed ones.
     pub(crate) fn is_of_all(&self) -> bool {
         matches!(self.failures, Failures::These(_))
     }
 
-    /// What everything else is made of: few series, whatever there are of the members.
+    /// The request and failure rates, summed over members. All other rules build on these.
     pub(super) fn rates(&self, whose: &Whose) -> [Record; 2] {
         let rate = format!("[{}]", span(SHORTEST));
         let all = self.requests.selector(whose);
@@ -93,7 +93,7 @@ impl Objective {
         };
         [
             record(REQUESTS, format!("sum(rate({all}{rate}))")),
-            // A counter that never counted is not there.
+            // A counter has no series before its first increment.
             record(
                 FAILURES,
                 format!("{} or vector(0)", self.failed("rate", &rate, whose)),
@@ -101,7 +101,7 @@ impl Objective {
         ]
     }
 
-    /// The share that failed over some time. As of sums, so that quiet hours weigh little.
+    /// The error ratio over a window. It is a ratio of sums, so that quiet hours weigh little.
     pub(super) fn ratio(&self, seconds: u32) -> Record {
         let (requests, failures) = (self.own(REQUESTS), self.own(FAILURES));
         let expr = if seconds == SHORTEST {
@@ -126,7 +126,7 @@ impl Objective {
         }
     }
 
-    /// What is left of the budget: 1 at first, less than nothing when more has failed than may.
+    /// The remaining error budget: 1 at first, negative when overspent.
     pub(super) fn budget(&self, days: i64) -> Record {
         let (requests, failures) = (self.own(REQUESTS), self.own(FAILURES));
         let failed = over(&requests, &failures, &format!("{days}d"));
@@ -138,7 +138,7 @@ impl Objective {
         }
     }
 
-    /// Tells that the budget burns so fast.
+    /// The alert for one burn rate.
     pub(super) fn alert(&self, burn: Burn, slo: &api::Slo, whose: &Whose) -> Alert {
         let share = burn.share(self.may_fail);
         let above = |seconds| format!("{} > {share}", self.own(&ratio(seconds)));
@@ -165,17 +165,17 @@ impl Objective {
         }
     }
 
-    /// Its alerts, from that of the fastest burning.
+    /// Its alerts, fastest burn rate first.
     pub(super) fn alerts(&self, slo: &api::Slo, whose: &Whose) -> [(Burn, Alert); 4] {
         BURNS.map(|burn| (burn, self.alert(burn, slo, whose)))
     }
 
-    /// A series that is made for it.
+    /// The selector of one of its recorded series.
     pub(super) fn own(&self, metric: &str) -> String {
         written(metric, &self.labels)
     }
 
-    /// `range` as it stands behind a selector.
+    /// A query that applies `function` to the failures. `range` is the suffix of the selector, such as `[5m]`.
     pub(super) fn failed(&self, function: &str, range: &str, whose: &Whose) -> String {
         let sum = |series: &Series| format!("sum({function}({}{range}))", series.selector(whose));
         match &self.failures {
@@ -185,7 +185,7 @@ impl Objective {
     }
 }
 
-/// The series of the share that failed over some time.
+/// The name of the recorded error ratio for a window.
 pub(super) fn ratio(seconds: u32) -> String {
     format!("quorate:failures:ratio{}", span(seconds))
 }

@@ -1,4 +1,4 @@
-//! Rules as Prometheus reads them.
+//! The Prometheus rule file format.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ pub type Labels = BTreeMap<String, String>;
 /// A file of rules, and the spec of a PrometheusRule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Rules {
-    /// Each is worked through by itself.
+    /// Groups, which are evaluated independently.
     pub groups: Vec<RuleGroup>,
 }
 
-/// Rules that are worked through one after another.
+/// Rules that are evaluated in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RuleGroup {
-    /// Unlike that of all other groups in the file.
+    /// Unique within the file.
     pub name: String,
-    /// How often.
+    /// The evaluation interval.
     pub interval: String,
-    /// In this order.
+    /// The rules.
     pub rules: Vec<Rule>,
 }
 
@@ -29,45 +29,45 @@ pub struct RuleGroup {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Rule {
-    /// A series that is made of others.
+    /// A recording rule.
     Record(Record),
-    /// What somebody is told.
+    /// An alerting rule.
     Alert(Alert),
 }
 
-/// A series that is made of others.
+/// A recording rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Record {
-    /// What it is called.
+    /// The name of the recorded series.
     pub record: String,
-    /// What it is.
+    /// The PromQL expression.
     pub expr: String,
-    /// By which it is known.
+    /// Labels to add.
     pub labels: Labels,
 }
 
-/// What somebody is told.
+/// An alerting rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Alert {
-    /// What it is called, as its runbook.
+    /// The alert name, which is also its runbook's.
     pub alert: &'static str,
-    /// When.
+    /// The PromQL expression.
     pub expr: String,
-    /// For how long it must have been so.
+    /// How long the expression must hold before the alert fires.
     #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
     pub lasting: Option<String>,
-    /// By which it is known, with those that the expression leaves.
+    /// Labels to add to those of the expression.
     pub labels: Labels,
-    /// What people read.
+    /// The summary and the runbook.
     pub annotations: Labels,
 }
 
-/// How loudly it is said.
+/// An alert's severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
-    /// At once, at night too.
+    /// Needs a response now, even at night.
     Page,
-    /// In the course of a working day.
+    /// Needs a response within a working day.
     Ticket,
 }
 

@@ -1,13 +1,13 @@
-//! What members count, and how it is asked for.
+//! PromQL selectors for the members' metrics.
 
 use crate::common::owner::Owner;
 
 use super::rules::Labels;
 
-/// The label that says with which revision a member counted: Prometheus makes it of the pod's label `controller-revision-hash`.
+/// The label with a member's revision. Prometheus derives it from the pod label `controller-revision-hash`.
 pub const REVISION: &str = "revision";
 
-/// Series of one metric, by what their labels may be.
+/// A metric name with the allowed values of some labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Series {
     metric: String,
@@ -15,7 +15,7 @@ pub struct Series {
 }
 
 impl Series {
-    /// All of a metric.
+    /// All series of a metric.
     pub fn of(metric: impl Into<String>) -> Self {
         Self {
             metric: metric.into(),
@@ -23,7 +23,7 @@ impl Series {
         }
     }
 
-    /// Those of them whose label has one of these values, which need no escape.
+    /// Restricts a label to these values, which must not need escaping.
     #[must_use]
     pub fn with(mut self, label: &'static str, values: &[&str]) -> Self {
         let values = values.iter().map(|value| (*value).to_owned());
@@ -31,7 +31,7 @@ impl Series {
         self
     }
 
-    /// A part of a histogram.
+    /// The series of a histogram with this suffix, such as `bucket`.
     pub(super) fn part(&self, suffix: &str) -> Self {
         Self {
             metric: format!("{}_{suffix}", self.metric),
@@ -39,7 +39,7 @@ impl Series {
         }
     }
 
-    /// The selector of what a resource's members count.
+    /// The selector, restricted to the target's pods.
     pub(super) fn selector(&self, whose: &Whose) -> String {
         let mut selector = format!("{}{{{}", self.metric, whose.matchers());
         for (label, values) in &self.labels {
@@ -49,7 +49,7 @@ impl Series {
         selector + &whose.only + "}"
     }
 
-    /// One that is selected, and what its labels are beside the namespace. `more` are labels that may be anything.
+    /// An example of a selected series, and its labels except `namespace`. The labels in `more` get arbitrary values.
     pub(super) fn example(&self, whose: &Whose, more: &[&str]) -> (String, Labels) {
         let any = more.iter().chain(&["pod"]);
         let pod = whose.pod();
@@ -65,40 +65,40 @@ impl Series {
         (written(&self.metric, &all), labels)
     }
 
-    /// What the metric is called.
+    /// The metric name.
     pub(super) fn metric(&self) -> &str {
         &self.metric
     }
 
-    /// What its labels must be.
+    /// The label restrictions.
     pub(super) fn labels(&self) -> impl Iterator<Item = &(&'static str, Vec<String>)> {
         self.labels.iter()
     }
 
-    /// Whether these are among those.
+    /// Whether both select from the same metric.
     pub(super) fn is_part_of(&self, other: &Self) -> bool {
         self.metric == other.metric
     }
 }
 
-/// Whose series they are.
+/// The pods whose metrics are selected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Whose {
     kind: String,
     namespace: String,
     name: String,
-    /// What the names of its StatefulSets add to its own.
+    /// The suffixes of its StatefulSets' names.
     ends: Vec<String>,
-    /// What those of their pods add to that, as a pattern.
+    /// The regex for the rest of a pod name.
     each: &'static str,
-    /// One that fits.
+    /// A suffix that matches that regex.
     one: &'static str,
-    /// What else their labels must be, behind a comma.
+    /// Further label matchers, starting with a comma.
     only: String,
 }
 
 impl Whose {
-    /// Those of a resource's StatefulSets.
+    /// The pods of a resource's StatefulSets.
     pub fn of<'s>(owner: &Owner, sets: impl Iterator<Item = &'s str>) -> Self {
         let name = owner.name();
         let end = |set: &'s str| set.strip_prefix(name).unwrap_or(set).to_owned();
@@ -113,7 +113,7 @@ impl Whose {
         }
     }
 
-    /// Those of a Deployment.
+    /// The pods of a Deployment.
     pub fn of_deployment(kind: &str, namespace: &str, name: &str) -> Self {
         Self {
             kind: kind.into(),
@@ -126,7 +126,7 @@ impl Whose {
         }
     }
 
-    /// Those of whichever resource of the kind a reader chooses: a dashboard puts its name in.
+    /// The pods of the resource that a dashboard's variables select.
     pub fn chosen(&self) -> Self {
         Self {
             namespace: "$namespace".into(),
@@ -135,7 +135,7 @@ impl Whose {
         }
     }
 
-    /// Those of its pods that have one of these revisions (`=~`), or another one (`!~`).
+    /// Restricts to pods with one of these revisions (`=~`), or with none of them (`!~`).
     pub fn at(&self, sign: &str, revisions: &[&str]) -> Self {
         let only = format!(",{REVISION}{sign}\"{}\"", revisions.join("|"));
         Self {
@@ -149,7 +149,7 @@ impl Whose {
         format!("namespace=\"{}\",pod=~\"{}\"", self.namespace, self.pods())
     }
 
-    /// What matches the names of its pods.
+    /// The regex for its pod names.
     fn pods(&self) -> String {
         let (name, each) = (&self.name, self.each);
         match self.ends.as_slice() {
@@ -158,7 +158,7 @@ impl Whose {
         }
     }
 
-    /// One of them.
+    /// An example pod name.
     fn pod(&self) -> String {
         let end = self.ends.first().map_or("", String::as_str);
         format!("{}{end}{}", self.name, self.one)
@@ -169,7 +169,7 @@ impl Whose {
         &self.kind
     }
 
-    /// What everything that is made of them is labelled with.
+    /// The labels of all rules generated for it.
     pub fn labels(&self) -> Labels {
         [
             ("kind", &self.kind),
@@ -180,13 +180,13 @@ impl Whose {
         .into()
     }
 
-    /// As people are told, `RaftCluster default/demo`.
+    /// Its name in messages, such as `RaftCluster default/demo`.
     pub fn words(&self) -> String {
         format!("{} {}/{}", self.kind, self.namespace, self.name)
     }
 }
 
-/// A series in Prometheus' words.
+/// Formats a series as `metric{label="value"}`.
 pub(super) fn written(metric: &str, labels: &Labels) -> String {
     let labels = labels.iter();
     let labels: Vec<_> = labels

@@ -1,5 +1,5 @@
-//! Trials: what promtool lets happen to the members of a resource, and which alerts it must see then. What is expected is
-//! reckoned from the requests themselves, not as the rules do it.
+//! Generates promtool unit tests for the rules. Expected alerts are computed from the simulated requests, independently of
+//! the rules.
 
 use quorate_api as api;
 use serde::Serialize;
@@ -10,7 +10,7 @@ use super::objective::{BUDGET, Failures, Objective, ratio};
 use super::rules::{Alert, Labels};
 use super::series::{Series, Whose, written};
 
-/// Minutes between two looks at the rules: every check is at a multiple of it.
+/// The evaluation interval in minutes. Every check is at a multiple of it.
 const STEP: u32 = 5;
 
 /// A file of tests, as `promtool test rules` reads it.
@@ -65,21 +65,21 @@ struct Sample {
     value: i64,
 }
 
-/// What clients do for some minutes.
+/// The simulated traffic of one phase.
 #[derive(Clone, Copy, Debug)]
 enum Traffic {
-    /// Nothing.
+    /// No requests.
     None,
     /// One request a minute, and it fails.
     Failing,
-    /// Many requests, of which so many fail that the budget burns at so many thousandths of its speed.
+    /// Heavy traffic at this burn rate, in thousandths.
     Burning(u32),
 }
 
 /// Requests and failures of a minute.
 type Minute = (u64, u64);
 
-/// Everything that is told, told and not told.
+/// Tests that every alert fires when it should, and only then.
 pub(super) fn trials(
     rules: &str,
     whose: &Whose,
@@ -87,7 +87,7 @@ pub(super) fn trials(
     objectives: &[Objective],
     alarms: &[Alarm],
 ) -> Trials {
-    // What answers no clients promises nothing.
+    // A target without clients has no objectives.
     let (of_objectives, speeds) = match objectives {
         [] => (Vec::new(), Vec::new()),
         _ => (phases(slo.min_failures), vec![0, 250]),
@@ -109,7 +109,7 @@ pub(super) fn trials(
     }
 }
 
-/// What is tried of objectives: each speed just missed, reached and over; each time span; few requests.
+/// The scenarios: each burn rate just missed, exceeded and recovered; two outages; low traffic.
 fn phases(least: i64) -> Vec<(String, Vec<(u32, Traffic)>)> {
     let healthy = Traffic::Burning(0);
     let speeds = BURNS.map(|burn| {
@@ -182,7 +182,7 @@ fn inputs(phases: &[(u32, Traffic)], objectives: &[Objective], whose: &Whose) ->
                 let mut minutes = phases
                     .iter()
                     .map(|(_, traffic)| traffic.minute(objective.may_fail));
-                // A counter that never counted is not there.
+                // A counter has no series before its first increment.
                 let is_there = minutes.any(|(_, failed)| failed > 0);
                 let failed = is_there.then(|| counted(failed, &|(_, failed)| failed));
                 [Some(counted(requests, &others)), failed]
@@ -197,10 +197,10 @@ fn inputs(phases: &[(u32, Traffic)], objectives: &[Objective], whose: &Whose) ->
     inputs.flatten().collect()
 }
 
-/// What is left of the budget when it burns at so many thousandths of its speed from the beginning.
+/// Tests the remaining budget at a constant burn rate, in thousandths.
 fn of_budget(speed: u32, objectives: &[Objective], whose: &Whose) -> Trial {
     let phases = [(4 * STEP, Traffic::Burning(speed))];
-    // As whole numbers, since promtool compares to the last bit.
+    // Rounded to integers, because promtool compares floats exactly.
     let asked = objectives.iter().flat_map(|objective| {
         let failing = i64::from(objective.may_fail) * i64::from(speed);
         [
@@ -228,7 +228,7 @@ fn of_budget(speed: u32, objectives: &[Objective], whose: &Whose) -> Trial {
     }
 }
 
-/// What must be told at the end of each phase at which the rules are looked at.
+/// The expected alerts at the end of each phase that falls on an evaluation.
 fn checks(
     phases: &[(u32, Traffic)],
     objectives: &[Objective],
@@ -289,7 +289,7 @@ fn is_told(burn: Burn, may_fail: u32, slo: &api::Slo, past: &[Minute]) -> bool {
     is_fast(burn.long) && is_fast(burn.short) && enough
 }
 
-/// All is just well, then just not, then well again.
+/// Tests a threshold alert: just healthy, just unhealthy, then healthy again.
 fn of_alarm(alarm: &Alarm, whose: &Whose) -> Trial {
     let lasting = alarm.minutes.next_multiple_of(STEP) + 3 * STEP;
     let times = [2 * STEP, lasting, 2 * STEP];
@@ -319,13 +319,13 @@ fn of_alarm(alarm: &Alarm, whose: &Whose) -> Trial {
             Track::from(enough)
                 .changes(-1, times[0])
                 .changes(-1000, times[1])
-                // So much that the hours before weigh little in what is foretold.
+                // Large enough to outweigh the earlier hours in the prediction.
                 .stays(enough + 1_000_000_000, times[2])
         }
     };
     let (series, labels) = alarm.series.example(whose, alarm.by);
     let input_series = match alarm.when {
-        // One has another value for a while.
+        // One series has a second label value for a while.
         When::Various(label) => {
             let with = |value| {
                 alarm
@@ -405,7 +405,7 @@ impl Track {
         }
     }
 
-    /// It changes by so much in each of so many minutes.
+    /// Changes by `step` per minute.
     fn changes(mut self, step: i64, minutes: u32) -> Self {
         if let Some(more) = minutes.checked_sub(1) {
             let first = self.last + step;
@@ -415,19 +415,19 @@ impl Track {
         self
     }
 
-    /// It has this value for so many minutes.
+    /// Holds a value.
     fn stays(mut self, value: i64, minutes: u32) -> Self {
         self.last = value;
         self.changes(0, minutes)
     }
 
-    /// It has each value for a while.
+    /// Holds each value in turn.
     fn through(self, values: [i64; 3], minutes: [u32; 3]) -> Self {
         let values = values.into_iter().zip(minutes);
         values.fold(self, |track, (value, minutes)| track.stays(value, minutes))
     }
 
-    /// It is not there for so many minutes.
+    /// Has no samples.
     fn goes(mut self, minutes: u32) -> Self {
         self.values.push(format!("_x{minutes}"));
         self

@@ -1,4 +1,4 @@
-//! What the members' configuration file says of a Cache.
+//! The Cache settings in the members' configuration file.
 
 use std::fmt::Write as _;
 
@@ -8,18 +8,18 @@ use quorate_wire::cache::LIMITS;
 use super::ValidCache;
 use crate::pool::LiveFile;
 
-/// Its lines.
+/// The kind-specific lines.
 pub(super) fn lines(valid: &ValidCache) -> String {
     let mut file = format!(
         "memoryBytes: {}\neviction: {:?}\n",
         valid.memory, valid.eviction
     );
     if valid.mode == CacheMode::Cluster {
-        // How many shards there are the cluster is told while it runs: no member restarts for that.
+        // The shard count is sent at run time, so changing it restarts no member.
         let acknowledge = valid.acknowledge;
         let _ = writeln!(file, "mode: Cluster\nacknowledge: {acknowledge:?}");
     }
-    // Earlier builds do not know it.
+    // Earlier releases reject this key.
     if valid.ttl_jitter_percent > 0 {
         let _ = writeln!(file, "ttlJitterPercent: {}", valid.ttl_jitter_percent);
     }
@@ -31,7 +31,7 @@ pub(super) fn lines(valid: &ValidCache) -> String {
     file
 }
 
-/// What changes while members run: one that restarts begins empty.
+/// The hot key threshold. It is reloaded at run time, because a restarted member loses its keys.
 pub(super) fn hot_keys(valid: &ValidCache) -> LiveFile {
     LiveFile {
         name: "hot-key-requests",

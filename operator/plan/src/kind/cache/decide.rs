@@ -1,4 +1,4 @@
-//! What to do now for a Cache. Pure: everything it knows is handed in.
+//! The reconcile decision and the status of a Cache.
 
 use jiff::Timestamp;
 use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus};
@@ -10,7 +10,7 @@ use crate::group;
 use crate::pool::{self, Census, Member};
 use crate::{Decision, Desired, Observed};
 
-/// One step towards what is wanted.
+/// Decides one step towards the desired state.
 pub(super) fn decide(
     desired: &Desired<Caches>,
     observed: &Observed,
@@ -30,7 +30,7 @@ pub(super) fn decide(
     })
 }
 
-/// What the members are and say of themselves.
+/// Writes the members' status.
 pub(super) fn report(resource: &Cache, pools: &[&Census<'_>], status: &mut CacheStatus) {
     let scheme = match resource.spec.tls {
         Some(_) => "rediss",

@@ -1,4 +1,4 @@
-//! What the suites over all kinds ask of a Cache.
+//! The fixture for tests that run over all kinds.
 
 use quorate_api::CacheSpec;
 use quorate_api::cache::CASES;
@@ -6,7 +6,7 @@ use quorate_wire::cache::LIMITS;
 
 use crate::testing::{Example, Size, defaults};
 
-/// See [`Example`].
+/// This kind's test fixture.
 pub const EXAMPLE: Example = Example {
     pools: &[Size {
         field: "shards",

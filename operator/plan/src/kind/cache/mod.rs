@@ -1,4 +1,4 @@
-//! Cache: members that keep keys in memory, each by itself or as one cluster.
+//! The Cache kind: in-memory members that run standalone or as one cluster.
 
 mod config;
 mod dashboard;
@@ -28,13 +28,13 @@ pub use shape::{Caches, POOL};
 use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
 pub use validate::{ValidCache, unchangeable, validate};
 
-/// What is asked of its group, and of the cluster itself.
+/// The admin requests to its Raft group and to the cluster.
 const REQUESTS: [&str; 9] = {
     let [a, b, c, d, e, f, g] = GroupRequest::NAMES;
     [a, b, c, d, e, f, g, ShareOut::NAME, GiveWay::NAME]
 };
 
-/// There is little to read at a start: keys are on no disk.
+/// Startup is quick, because keys are not persisted.
 const STARTS_WITHIN: i32 = 60;
 
 impl Kind for Caches {
@@ -60,7 +60,7 @@ impl Kind for Caches {
 
     fn pools(valid: &ValidCache) -> Vec<Pool> {
         let environment = vec![
-            // The allocator gives what it maps back at once: what large values leave behind would stay otherwise.
+            // malloc returns mmapped blocks at once. Memory freed by large values would otherwise stay in the process.
             ("MALLOC_MMAP_THRESHOLD_", "65536".to_owned()),
         ];
         let ports = match valid.mode {

@@ -1,4 +1,4 @@
-//! What is the same for every Cache: its pool, its ports, its group.
+//! The constants of the Cache kind: names, pool, Raft group and ports.
 
 use quorate_wire::cache::VOTERS;
 
@@ -9,7 +9,7 @@ use crate::pool::{Audience, KindNames, PoolName, Port};
 #[derive(Clone, Copy, Debug)]
 pub struct Caches;
 
-/// How its objects are marked.
+/// Its label, name tag and ports.
 pub(super) const NAMES: KindNames = KindNames {
     app: "cache",
     tag: "che",
@@ -22,7 +22,7 @@ pub const POOL: PoolName = PoolName {
     tag: "",
 };
 
-/// Of a cluster: it keeps who holds what.
+/// A cluster's metadata group, which stores the slot assignment.
 pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(VOTERS as i32),
@@ -30,7 +30,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     beside: None,
 };
 
-/// Those of a member that is by itself, and then those that a cluster needs too.
+/// The standalone ports first, then those that only a cluster needs.
 pub(super) const PORTS: [Port; 6] = [
     Port::new("client", 6379, Audience::Clients),
     Port::new("http", 7070, Audience::Clients),

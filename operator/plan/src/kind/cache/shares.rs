@@ -1,6 +1,6 @@
-//! Sharing the keys of a cluster out to another number of shards. Members are made first; then the cluster is told, and moves
-//! what has to move by itself while all of it is served; and no member goes before nothing rests on it. What the cluster was
-//! told last carries the resource's generation, so that an earlier word is neither taken late nor believed to be the latest.
+//! Resharding. New members are created first. The cluster then gets the new shard count and migrates slots by itself while
+//! serving. A member is removed only once it holds nothing. Each request carries the spec version, so a delayed one is ignored
+//! and an old acknowledgement is recognized.
 
 use quorate_api::Cache;
 use quorate_wire::cache::{CacheLayout, CacheMemberStatus, ShareOut};
@@ -12,7 +12,7 @@ use crate::common::owner::spec_version;
 use crate::group::{Group, Lead};
 use crate::pool::{Census, Crew, Pool, Reason, Step, View};
 
-/// What a resource's cluster is to be told.
+/// The resharding request for the spec.
 fn wanted(resource: &Cache) -> ShareOut {
     let count = |number: i32| u32::try_from(number).unwrap_or(0);
     let status = resource.status.as_ref().map(|status| &status.common);
@@ -23,7 +23,7 @@ fn wanted(resource: &Cache) -> ShareOut {
     }
 }
 
-/// How far the cluster is, as the leader of its group knows.
+/// The resharding progress, as the metadata group's leader reports it.
 fn layout(census: &Census<'_>, lead: Option<&Lead<'_>>) -> Option<CacheLayout> {
     let own = census.member(lead?.ordinal).status?.own.clone()?;
     serde_json::from_value::<CacheMemberStatus>(own)
@@ -31,8 +31,7 @@ fn layout(census: &Census<'_>, lead: Option<&Lead<'_>>) -> Option<CacheLayout> {
         .layout
 }
 
-/// The pool with as many members as are needed now: all that are there until the cluster has heard that there shall be fewer,
-/// and then those that are wanted or still hold something.
+/// The pool with the members needed now. All stay until the cluster has acknowledged the spec, and then those that hold slots.
 pub(super) fn pool(resource: &Cache, pool: &Pool, view: &View<'_>) -> Pool {
     let there = view.replicas().unwrap_or(0);
     let lead = Lead::of(&view.census, GROUP.number);
@@ -47,7 +46,7 @@ pub(super) fn pool(resource: &Cache, pool: &Pool, view: &View<'_>) -> Pool {
     }
 }
 
-/// Tells the cluster what is wanted, and waits until it is so.
+/// Sends the desired layout, and waits until the cluster reaches it.
 pub(super) fn share_out(resource: &Cache, group: &Group<'_>, before: &Step) -> Step {
     let (view, wanted) = (group.view(), wanted(resource));
     let Some((lead, layout)) = group.lead().and_then(|lead| {
@@ -68,7 +67,7 @@ pub(super) fn share_out(resource: &Cache, group: &Group<'_>, before: &Step) -> S
             false => Step::waits(reason, under_way(&layout)),
         };
     }
-    // The first keys need not wait until all vote.
+    // The first layout need not wait until all voters have joined.
     let members = i32::try_from(wanted.shards * (1 + wanted.replicas)).unwrap_or(i32::MAX);
     let all_answer = (0..members).all(|ordinal| view.member(ordinal).status.is_some());
     if !all_answer || before.is_busy() && !is_new {
@@ -77,7 +76,7 @@ pub(super) fn share_out(resource: &Cache, group: &Group<'_>, before: &Step) -> S
     let pod = view.pod_name(lead.ordinal);
     let ask = Action::ask(&pod, &view.member(lead.ordinal), wanted.into());
     if layout.shards == wanted.shards && layout.settled {
-        // Mostly something else of the resource has changed.
+        // Usually another part of the spec changed.
         return Step::acts(ask);
     }
     let words = format!("the keys are shared out to {} shards", wanted.shards);
@@ -91,7 +90,7 @@ fn under_way(layout: &CacheLayout) -> String {
     }
 }
 
-/// What a member of an empty cluster shows: its keys are where they shall be as soon as that is said.
+/// The status of a fake member. Its cluster is empty, so resharding finishes at once.
 pub(super) fn imagined(asked: Option<(&str, &Value)>) -> Option<Value> {
     let layout = match asked {
         None => CacheLayout::default(),

@@ -1,4 +1,4 @@
-//! What people are told to try.
+//! Example commands for a ready resource.
 
 use quorate_api::{Cache, CacheMode};
 
@@ -15,7 +15,7 @@ pub(super) fn try_next(resource: &Cache, endpoint: &str) -> Vec<String> {
         Some(_) => " --cacert ca.crt",
         None => "",
     };
-    // It goes where the key is.
+    // Follow cluster redirects.
     let follow = match spec.mode {
         CacheMode::Standalone => "",
         CacheMode::Cluster => " -c",

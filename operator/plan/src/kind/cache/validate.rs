@@ -1,4 +1,4 @@
-//! From a Cache to one that cannot be wrong.
+//! Validates a Cache.
 
 use kube::core::Resource;
 use quorate_api::{Acknowledge, Auth, Cache, CacheLimits, CacheMode, Eviction, quantity};
@@ -26,12 +26,12 @@ pub struct ValidCache {
     pub(super) hot_key_requests: i32,
     pub(super) limits: Checked<CacheLimits>,
     pub(super) auth: Option<Auth>,
-    /// By which names clients of HTTP may call a member, beside its own.
+    /// Accepted HTTP `Host` names, besides the member's own address.
     pub(super) allowed_hosts: Vec<String>,
 }
 
 impl ValidCache {
-    /// How many there are.
+    /// The number of members.
     pub(super) fn members(&self) -> i32 {
         match self.mode {
             CacheMode::Standalone => self.shards,
@@ -43,11 +43,10 @@ impl ValidCache {
 /// The rules of the CRD.
 static RULES: Rules<Cache> = Rules::new(&["/spec/memory", "/spec/storage/size"]);
 
-/// What [`needed`] is made of.
+/// Explains [`required_memory`] in an error message.
 const PARTS: &str = "memory, an eighth of it and 64Mi";
 
-/// Checks a Cache by the rules of its CRD, in their words, and what they cannot see. All faults at once. Rules on changes are
-/// the API server's, and [`unchangeable`]'s where there is none.
+/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>> {
     let spec = &resource.spec;
     let mut faults = Faults::from(RULES.faults(resource));
@@ -90,12 +89,12 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
     faults.unless_any(valid)
 }
 
-/// What a change of a living Cache may not do: the transition rules of its CRD, for a host without API server.
+/// Checks the CRD's transition rules, for a host without an API server.
 pub fn unchangeable(old: &Cache, new: &Cache) -> Result<(), Vec<Invalid>> {
     Faults::from(RULES.faults_of_change(old, new)).unless_any(())
 }
 
-/// What a process takes whose keys take so much: its tables and the allocator's holes, and the program itself.
+/// A member's peak memory: the keys, an eighth for tables and fragmentation, and 64 MiB for the program.
 fn needed(memory: u128) -> u128 {
     (memory + memory / 8).div_ceil(MIB) * MIB + 64 * MIB
 }

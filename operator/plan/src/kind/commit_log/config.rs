@@ -1,4 +1,4 @@
-//! What the brokers' configuration file says of a CommitLog.
+//! The CommitLog settings in the brokers' configuration file.
 
 use std::fmt::Write as _;
 
@@ -7,10 +7,10 @@ use serde_json::json;
 
 use super::ValidCommitLog;
 
-/// That there are more of them changes nothing for a broker: none restarts when others come.
+/// The broker count written for every cluster. It is constant, so that scaling restarts no broker.
 const SEVERAL: i32 = 3;
 
-/// Its lines: whether there are others, and one for each limit.
+/// The kind-specific lines: cluster mode and the limits.
 pub(super) fn lines(valid: &ValidCommitLog) -> String {
     let numbers = json!({ "topics": *valid.topics, "limits": *valid.limits });
     let mut others = match valid.has_several() {

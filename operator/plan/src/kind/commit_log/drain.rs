@@ -1,6 +1,6 @@
-//! Fewer brokers. The cluster is told who shall stay, and gives the others' partitions to those by itself, while all are served; no pod
-//! goes before its broker keeps nothing. What was told last carries the resource's generation, so that an earlier word is neither
-//! taken late nor believed to be the latest.
+//! Scale-in by partition reassignment. The cluster gets the new broker count and moves partitions off the leaving brokers while
+//! serving. A pod is removed only once its broker holds nothing. Each request carries the spec version, so a delayed one is
+//! ignored and an old acknowledgement is recognized.
 
 use quorate_api::CommitLog;
 use quorate_wire::commit_log::{CommitLogMemberStatus, CommitLogSize, Resize};
@@ -12,7 +12,7 @@ use crate::common::owner::spec_version;
 use crate::group::{Group, Lead};
 use crate::pool::{Census, Crew, Pool, Reason, Step, View};
 
-/// What a resource's cluster is to be told.
+/// The resize request for the spec.
 fn wanted(resource: &CommitLog) -> Resize {
     let status = resource.status.as_ref().map(|status| &status.common);
     Resize {
@@ -21,15 +21,14 @@ fn wanted(resource: &CommitLog) -> Resize {
     }
 }
 
-/// How far the cluster is, as the broker beside the group's leader knows.
+/// The reassignment progress, as the metadata group's leader reports it.
 fn size(census: &Census<'_>, lead: Option<&Lead<'_>>) -> Option<CommitLogSize> {
     let own = census.member(lead?.ordinal).status?.own.clone()?;
     let own = serde_json::from_value::<CommitLogMemberStatus>(own);
     own.ok()?.size
 }
 
-/// The pool with as many brokers as are needed now: all that are there until the cluster has heard that there shall be fewer, and
-/// then those that are wanted or still keep something.
+/// The pool with the brokers needed now. All stay until the cluster has acknowledged the spec, and then those with replicas.
 pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
     let there = view.replicas().unwrap_or(0);
     let lead = Lead::of(&view.census, GROUP);
@@ -44,7 +43,7 @@ pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
     }
 }
 
-/// Tells the cluster how many brokers are wanted, and waits until the others keep nothing.
+/// Sends the desired broker count, and waits until the leaving brokers are drained.
 pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> Step {
     let (view, wanted) = (group.view(), wanted(resource));
     let Some((lead, size)) = group.lead().and_then(|lead| {
@@ -70,14 +69,14 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
     let pod = view.pod_name(lead.ordinal);
     let ask = Action::ask(&pod, &view.member(lead.ordinal), wanted.into());
     if view.replicas().is_none_or(|there| there <= stay) {
-        // Mostly something else of the resource has changed.
+        // Usually another part of the spec changed.
         return Step::acts(ask);
     }
     let words = format!("{stay} brokers take over what the others keep");
     Step::attempt(Reason::SCALING, Ok(()), words, ask)
 }
 
-/// What a broker that keeps nothing shows: whatever their number shall be, nothing is to be moved.
+/// The status of a fake broker. It has no partitions, so a resize finishes at once.
 pub(super) fn imagined(asked: Option<(&str, &Value)>) -> Option<Value> {
     let size = match asked {
         None => CommitLogSize::default(),

@@ -1,4 +1,4 @@
-//! What the suites over all kinds ask of a CommitLog.
+//! The fixture for tests that run over all kinds.
 
 use quorate_api::CommitLogSpec;
 use quorate_api::commit_log::CASES;
@@ -7,7 +7,7 @@ use quorate_wire::commit_log::LIMITS;
 use crate::Voters;
 use crate::testing::{Example, Size, defaults};
 
-/// See [`Example`].
+/// This kind's test fixture.
 pub const EXAMPLE: Example = Example {
     pools: &[Size {
         field: "brokers",

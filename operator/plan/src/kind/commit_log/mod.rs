@@ -1,5 +1,4 @@
-//! CommitLog: brokers with logs on their volumes. One agrees with itself; of several the first ones form a group, which keeps who has
-//! what.
+//! The CommitLog kind: brokers with logs on their volumes. In a cluster, the first brokers form the metadata Raft group.
 
 mod config;
 mod dashboard;
@@ -25,10 +24,10 @@ pub use shape::{CommitLogs, POOL};
 use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
 pub use validate::{ValidCommitLog, unchangeable, validate};
 
-/// A start after a crash reads the end of every log: it may take as long as it takes on a slow disk.
+/// Crash recovery reads the tail of every log, which is slow on a slow disk.
 const STARTS_WITHIN: i32 = 600;
 
-/// What is wrong with some partitions only.
+/// Problems that affect only some partitions.
 const PROBLEMS: [Problem; 2] = [
     Problem {
         code: DATA_OFFLINE,
@@ -40,14 +39,14 @@ const PROBLEMS: [Problem; 2] = [
     },
 ];
 
-/// What is asked of the group, and of the cluster itself.
+/// The admin requests to its Raft group and to the cluster.
 const REQUESTS: [&str; 8] = {
     let [a, b, c, d, e, f, g] = GroupRequest::NAMES;
     [a, b, c, d, e, f, g, Resize::NAME]
 };
 
-/// Of several brokers the first 3 or 5 vote: of any majority one is among the first three, whom all others ask. Those that are to go
-/// do so as long as they are there.
+/// The first 3 or 5 brokers vote, so every majority includes one of the first three, which all others contact.
+/// Leaving brokers keep their vote while they exist.
 fn group_of(valid: &ValidCommitLog, there: i32) -> Option<GroupSpec> {
     let voters = if valid.brokers.max(there) < 5 { 3 } else { 5 };
     valid.has_several().then_some(GroupSpec {
@@ -90,7 +89,7 @@ impl Kind for CommitLogs {
             heeds_zones: valid.has_several(),
             environment: vec![
                 ("QUORATE_ADVERTISED_HOST", valid.advertised_host.clone()),
-                // Of an earlier version, which does not know it, a key in the common file would be refused.
+                // A variable, because earlier releases reject unknown keys in the shared file.
                 ("QUORATE_ALLOWED_HOSTS", valid.allowed_hosts.join(",")),
             ],
             secrets: Vec::new(),

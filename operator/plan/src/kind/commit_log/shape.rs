@@ -1,4 +1,4 @@
-//! What is the same for every CommitLog: its pool, its ports, the number of its group.
+//! The constants of the CommitLog kind: names, pool, Raft group and ports.
 
 use crate::pool::{Audience, KindNames, PoolName, Port};
 
@@ -6,7 +6,7 @@ use crate::pool::{Audience, KindNames, PoolName, Port};
 #[derive(Clone, Copy, Debug)]
 pub struct CommitLogs;
 
-/// How its objects are marked.
+/// Its label, name tag and ports.
 pub(super) const NAMES: KindNames = KindNames {
     app: "commit-log",
     tag: "clg",
@@ -19,10 +19,10 @@ pub const POOL: PoolName = PoolName {
     tag: "",
 };
 
-/// The number of their group.
+/// The number of the metadata group.
 pub(super) const GROUP: u64 = 1;
 
-/// Those of a broker that is by itself, and then those that several need too.
+/// The standalone ports first, then those that only a cluster needs.
 pub(super) const PORTS: [Port; 6] = [
     Port::new("client", 9092, Audience::Clients),
     Port::new("http", 7070, Audience::Clients),

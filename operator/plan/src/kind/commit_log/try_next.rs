@@ -1,4 +1,4 @@
-//! What people are told to try.
+//! Example commands for a ready resource.
 
 use quorate_api::CommitLog;
 
@@ -7,7 +7,7 @@ pub(super) fn try_next(resource: &CommitLog, endpoint: &str) -> Vec<String> {
     let address = endpoint
         .split_once("://")
         .map_or(endpoint, |(_, address)| address);
-    // The certificate has names, and the endpoint an address.
+    // The certificate has DNS names, but the endpoint is an IP address.
     let security = match resource.spec.tls {
         Some(_) => {
             " -X security.protocol=ssl -X ssl.ca.location=ca.crt -X ssl.endpoint.identification.algorithm=none"

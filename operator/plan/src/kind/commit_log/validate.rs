@@ -1,4 +1,4 @@
-//! From a CommitLog to one that cannot be wrong.
+//! Validates a CommitLog.
 
 use kube::core::Resource;
 use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
@@ -17,14 +17,14 @@ pub struct ValidCommitLog {
     pub(super) brokers: i32,
     pub(super) topics: Checked<CommitLogTopics>,
     pub(super) limits: Checked<CommitLogLimits>,
-    /// Where clients are sent to, of a broker whose name is in a variable.
+    /// The advertised host, with a variable reference in place of the pod name.
     pub(super) advertised_host: String,
-    /// By which names clients of HTTP may call a broker, beside its own.
+    /// Accepted HTTP `Host` names, besides the broker's own address.
     pub(super) allowed_hosts: Vec<String>,
 }
 
 impl ValidCommitLog {
-    /// Whether a broker has others beside it.
+    /// Whether there is more than one broker.
     pub(super) fn has_several(&self) -> bool {
         self.brokers > 1
     }
@@ -33,8 +33,7 @@ impl ValidCommitLog {
 /// The rules of the CRD.
 static RULES: Rules<CommitLog> = Rules::new(&["/spec/storage/size"]);
 
-/// Checks a CommitLog by the rules of its CRD, in their words, and what they cannot see. All faults at once. Rules on changes
-/// are the API server's, and [`unchangeable`]'s where there is none.
+/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<Invalid>> {
     let spec = &resource.spec;
     let mut faults = Faults::from(RULES.faults(resource));
@@ -68,7 +67,7 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     faults.unless_any(valid)
 }
 
-/// What a change of a living CommitLog may not do: the transition rules of its CRD, for a host without API server.
+/// Checks the CRD's transition rules, for a host without an API server.
 pub fn unchangeable(old: &CommitLog, new: &CommitLog) -> Result<(), Vec<Invalid>> {
     Faults::from(RULES.faults_of_change(old, new)).unless_any(())
 }

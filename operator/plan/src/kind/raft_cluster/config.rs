@@ -1,4 +1,4 @@
-//! What the members' configuration file says of a RaftCluster.
+//! The RaftCluster settings in the members' configuration file.
 
 use std::fmt::Write as _;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::ValidRaftCluster;
 
-/// Its lines: one for each limit, and who may call.
+/// The kind-specific lines: the limits, and the allowed hosts and origins.
 pub(super) fn lines(valid: &ValidRaftCluster) -> String {
     let numbers = json!({
         "timing": *valid.timing,
@@ -37,7 +37,7 @@ pub(super) fn variables(valid: &ValidRaftCluster) -> Vec<(&'static str, String)>
         .collect()
 }
 
-/// Who may call: each setting's key, variable and value.
+/// The allowed hosts and origins, each as key, variable and value.
 fn callers(valid: &ValidRaftCluster) -> [(&'static str, &'static str, String); 2] {
     let (hosts, origins) = (&valid.allowed_hosts, &valid.allowed_origins);
     [

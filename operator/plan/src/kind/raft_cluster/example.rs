@@ -1,4 +1,4 @@
-//! What the suites over all kinds ask of a RaftCluster.
+//! The fixture for tests that run over all kinds.
 
 use quorate_api::RaftClusterSpec;
 use quorate_api::raft_cluster::CASES;
@@ -7,7 +7,7 @@ use quorate_wire::raft_cluster::LIMITS;
 use crate::Voters;
 use crate::testing::{Example, Size, defaults};
 
-/// See [`Example`].
+/// This kind's test fixture.
 pub const EXAMPLE: Example = Example {
     pools: &[Size {
         field: "members",

@@ -26,7 +26,7 @@ use shape::{GROUP, NAMES, PORTS};
 pub use shape::{POOL, RaftClusters};
 pub use validate::{ValidRaftCluster, unchangeable, validate};
 
-/// A start reads the log: it may take as long as it takes on a slow disk.
+/// Startup replays the log, which is slow on a slow disk.
 const STARTS_WITHIN: i32 = 600;
 
 impl Kind for RaftClusters {

@@ -1,4 +1,4 @@
-//! What is the same for every RaftCluster: its pool, its ports, its group.
+//! The constants of the RaftCluster kind: names, pool, Raft group and ports.
 
 use crate::group::{GroupSpec, Voters};
 use crate::pool::{Audience, KindNames, PoolName, Port};
@@ -7,7 +7,7 @@ use crate::pool::{Audience, KindNames, PoolName, Port};
 #[derive(Clone, Copy, Debug)]
 pub struct RaftClusters;
 
-/// How its objects are marked.
+/// Its label, name tag and ports.
 pub(super) const NAMES: KindNames = KindNames {
     app: "raft-cluster",
     tag: "rcl",

@@ -1,4 +1,4 @@
-//! What people are told to try.
+//! Example commands for a ready resource.
 
 use quorate_api::RaftCluster;
 

@@ -1,4 +1,4 @@
-//! From a RaftCluster to one that cannot be wrong.
+//! Validates a RaftCluster.
 
 use kube::core::Resource;
 use quorate_api as api;
@@ -30,8 +30,7 @@ pub struct ValidRaftCluster {
 /// The rules of the CRD.
 static RULES: Rules<RaftCluster> = Rules::new(&["/spec/storage/size"]);
 
-/// Checks a RaftCluster by the rules of its CRD, in their words, and what they cannot see (as `podOverrides`). All faults
-/// at once. Rules on changes are the API server's, and [`unchangeable`]'s where there is none.
+/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, Vec<Invalid>> {
     let spec = &resource.spec;
     let mut faults = Faults::from(RULES.faults(resource));
@@ -67,7 +66,7 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
     faults.unless_any(valid)
 }
 
-/// What a change of a living RaftCluster may not do: the transition rules of its CRD, for a host without API server.
+/// Checks the CRD's transition rules, for a host without an API server.
 pub fn unchangeable(old: &RaftCluster, new: &RaftCluster) -> Result<(), Vec<Invalid>> {
     Faults::from(RULES.faults_of_change(old, new)).unless_any(())
 }

@@ -1,4 +1,4 @@
-//! What the members' configuration file says of a RateLimiter.
+//! The RateLimiter settings in the members' configuration files.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use quorate_wire::rate_limiter::{LIMITS, RuleSet};
 use super::ValidRateLimiter;
 use crate::pool::LiveFile;
 
-/// Its lines.
+/// The kind-specific lines.
 pub(super) fn lines(valid: &ValidRateLimiter) -> String {
     let mut file = format!("responseHeaders: {}\n", valid.response_headers);
     if valid.mode == RateLimiterMode::Cluster {
@@ -21,7 +21,7 @@ pub(super) fn lines(valid: &ValidRateLimiter) -> String {
     file
 }
 
-/// The rules, which change while members run.
+/// The rules, which members reload at run time.
 pub(super) fn rules(valid: &ValidRateLimiter) -> LiveFile {
     let rules = RuleSet {
         version: valid.generation,

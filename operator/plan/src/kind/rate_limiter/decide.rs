@@ -1,4 +1,4 @@
-//! What to do now for a RateLimiter. Pure: everything it knows is handed in.
+//! The reconcile decision and the status of a RateLimiter.
 
 use jiff::Timestamp;
 use quorate_api::{RateLimiter, RateLimiterMember, RateLimiterMode, RateLimiterStatus};
@@ -10,7 +10,7 @@ use crate::group;
 use crate::pool::{self, Census, Member};
 use crate::{Decision, Desired, Observed};
 
-/// One step towards what is wanted.
+/// Decides one step towards the desired state.
 pub(super) fn decide(
     desired: &Desired<RateLimiters>,
     observed: &Observed,
@@ -27,7 +27,7 @@ pub(super) fn decide(
     decision
 }
 
-/// What the members are and say of themselves.
+/// Writes the members' status.
 pub(super) fn report(
     resource: &RateLimiter,
     pools: &[&Census<'_>],

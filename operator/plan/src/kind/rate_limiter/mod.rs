@@ -1,4 +1,4 @@
-//! RateLimiter: members that keep limits, each by itself or together.
+//! The RateLimiter kind: members that enforce limits independently or as one cluster.
 
 mod config;
 mod dashboard;
@@ -24,7 +24,7 @@ use shape::{GROUP, NAMES, PORTS, PORTS_ALONE};
 pub use shape::{POOL, RateLimiters};
 pub use validate::{ValidRateLimiter, unchangeable, validate};
 
-/// There is nothing to read at a start.
+/// Startup is quick, because counters are not persisted.
 const STARTS_WITHIN: i32 = 60;
 
 impl Kind for RateLimiters {

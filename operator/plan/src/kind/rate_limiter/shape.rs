@@ -1,4 +1,4 @@
-//! What is the same for every RateLimiter: its pool, its ports, its group.
+//! The constants of the RateLimiter kind: names, pool, Raft group and ports.
 
 use quorate_wire::rate_limiter::VOTERS;
 
@@ -9,7 +9,7 @@ use crate::pool::{Audience, KindNames, PoolName, Port};
 #[derive(Clone, Copy, Debug)]
 pub struct RateLimiters;
 
-/// How its objects are marked.
+/// Its label, name tag and ports.
 pub(super) const NAMES: KindNames = KindNames {
     app: "rate-limiter",
     tag: "rlm",
@@ -22,7 +22,7 @@ pub const POOL: PoolName = PoolName {
     tag: "",
 };
 
-/// Of a cluster: it keeps whose a counter is.
+/// A cluster's metadata group, which determines the owner of each counter.
 pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(VOTERS as i32),
@@ -30,7 +30,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     beside: None,
 };
 
-/// Those of a member that is by itself, and then those that a cluster needs too.
+/// The standalone ports first, then those that only a cluster needs.
 pub(super) const PORTS: [Port; 6] = [
     Port::new("client", 8081, Audience::Clients),
     Port::new("redis", 6379, Audience::Clients),

@@ -1,4 +1,4 @@
-//! What people are told to try.
+//! Example commands for a ready resource.
 
 use quorate_api::RateLimiter;
 
@@ -6,7 +6,7 @@ use super::shape::{NAMES, POOL};
 use crate::common::auth::export;
 use crate::common::curl::curl;
 
-/// A request that may go on, and what is left after it.
+/// A check and an explain request, by curl.
 pub(super) fn try_next(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
     let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
     let mut lines = Vec::new();

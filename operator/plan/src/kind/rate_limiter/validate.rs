@@ -1,4 +1,4 @@
-//! From a RateLimiter to one that cannot be wrong.
+//! Validates a RateLimiter.
 
 use kube::core::Resource;
 use quorate_api::{Auth, RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
@@ -18,7 +18,7 @@ pub struct ValidRateLimiter {
     pub(super) basics: Basics,
     pub(super) mode: RateLimiterMode,
     pub(super) replicas: i32,
-    /// Of the resource, when it had these rules.
+    /// The spec version of these rules.
     pub(super) generation: u64,
     pub(super) rules: Checked<Vec<wire::Rule>>,
     pub(super) response_headers: bool,
@@ -29,19 +29,18 @@ pub struct ValidRateLimiter {
 /// The rules of the CRD.
 static RULES: Rules<RateLimiter> = Rules::new(&["/spec/storage/size"]);
 
-/// What a counter takes, with its place in the index.
+/// The size of a counter, including its index entry.
 const COUNTER: u128 = 80;
-/// What [`needed`] is made of.
+/// Explains [`required_memory`] in an error message.
 const PARTS: &str = "80 bytes for each of limits.maxCounters, and 128Mi";
 
-/// Checks a RateLimiter by the rules of its CRD, in their words, and what they cannot see. All faults at once. Rules on changes
-/// are the API server's, and [`unchangeable`]'s where there is none.
+/// Checks the CRD's rules and what they cannot express, and returns all errors. See [`validate_update`] for transition rules.
 pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, Vec<Invalid>> {
     let spec = &resource.spec;
     let told = RULES.faults(resource);
     let is_readable = !told.iter().any(|it| it.field.starts_with("spec.rules"));
     let mut faults = Faults::from(told);
-    // What is beyond its bounds was told, and cannot be read.
+    // Rules that exceed the schema's bounds are already reported, and may not parse.
     let rules = match is_readable {
         true => rules(&spec.rules, &mut faults),
         false => Vec::new(),
@@ -79,12 +78,12 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
     faults.unless_any(valid)
 }
 
-/// What a change of a living RateLimiter may not do: the transition rules of its CRD, for a host without API server.
+/// Checks the CRD's transition rules, for a host without an API server.
 pub fn unchangeable(old: &RateLimiter, new: &RateLimiter) -> Result<(), Vec<Invalid>> {
     Faults::from(RULES.faults_of_change(old, new)).unless_any(())
 }
 
-/// The rules as members read them, which judge them in the same words.
+/// Converts the rules to their wire form, and validates them with the members' own checks.
 fn rules(rules: &[RateLimitRule], faults: &mut Faults) -> Vec<wire::Rule> {
     let read = serde_json::to_value(rules).and_then(serde_json::from_value::<Vec<wire::Rule>>);
     match read {
@@ -101,7 +100,7 @@ fn rules(rules: &[RateLimitRule], faults: &mut Faults) -> Vec<wire::Rule> {
     }
 }
 
-/// What a process takes with so many counters; the rest is for connections and the program itself.
+/// A member's peak memory: the counters, and 128 MiB for connections and the program.
 fn needed(counters: u128) -> u128 {
     (counters * COUNTER).div_ceil(MIB) * MIB + 128 * MIB
 }

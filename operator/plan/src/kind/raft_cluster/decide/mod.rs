@@ -1,4 +1,4 @@
-//! What to do now for a RaftCluster. Pure: everything it knows is handed in.
+//! The reconcile decision and the status of a RaftCluster.
 
 #[cfg(test)]
 mod tests;
@@ -12,7 +12,7 @@ use crate::group::{self, Group, Lead};
 use crate::pool::{self, Census, Crew, Member, View};
 use crate::{Decision, Desired, Observed};
 
-/// One step towards what is wanted: the first phase that has anything to do ends the round.
+/// Decides one step towards the desired state. The first busy phase ends the reconcile.
 pub(super) fn decide(
     desired: &Desired<RaftClusters>,
     observed: &Observed,
@@ -45,7 +45,7 @@ pub(super) fn decide(
     pool::conclude(&[&group], round, status, news)
 }
 
-/// What the members are and say of themselves.
+/// Writes the leader's and the members' status.
 pub(super) fn report(
     resource: &RaftCluster,
     pools: &[&Census<'_>],
