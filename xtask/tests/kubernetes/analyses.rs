@@ -1,4 +1,4 @@
-//! Upgrades that the real controller of Argo Rollouts judges, by what a real Prometheus has counted.
+//! Canary rollouts that the real Argo Rollouts controller analyses with a real Prometheus.
 
 use anyhow::{Result, ensure};
 use quorate_world::Load;
@@ -10,7 +10,7 @@ use crate::demo::{Demo, kill_operators};
 use crate::install::ARGO_INSTANCE;
 use crate::watched::under_prometheus;
 
-/// Before the operator, which would else take half a minute to notice.
+/// Call it before the operator is installed, which would otherwise take 30 s to discover it.
 pub fn argo_rollouts_is_installed() -> Result<()> {
     if !skipped("Argo Rollouts") {
         println!(
@@ -25,7 +25,7 @@ pub fn argo_rollouts_is_installed() -> Result<()> {
     Ok(())
 }
 
-/// Gives builds to a resource. What is found out by what they answer, a run has found out.
+/// Rolls builds out to a resource, and checks that exactly `failed_analyses` AnalysisRuns failed.
 pub fn builds_are_judged(
     demo: &Demo,
     load: &Load,
@@ -35,7 +35,7 @@ pub fn builds_are_judged(
 ) -> Result<()> {
     let site = &mut &*demo;
     let judged = || {
-        demo.window(load, "builds are judged", || {
+        demo.window(load, "builds are analysed", || {
             give(&mut Canary {
                 host: site,
                 load,

@@ -1,5 +1,5 @@
-//! What the API server's audit log says: of the operator that it was denied nothing, that it uses every right it has, and
-//! that nobody else writes its objects; of evictions how they were answered.
+//! Checks on the API server's audit log: the operator is denied nothing, uses every RBAC permission, and is the only writer of
+//! its objects. Also reads the responses to evictions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek, SeekFrom};
@@ -17,7 +17,7 @@ const NAME: &str = "quorate-operator";
 
 const LEASE: &str = "quorate-operator-lease";
 
-/// The rights, as resource and verb, that only the soak's longer scenarios are certain to use. The fast tier uses all others.
+/// The permissions, as resource and verb, that only the soak scenarios are certain to use. The fast tier uses all others.
 const USED_IN_SOAK: [(&str, &str); 4] = [
     ("persistentvolumeclaims", "delete"),
     ("pods", "delete"),
@@ -25,10 +25,10 @@ const USED_IN_SOAK: [(&str, &str); 4] = [
     ("events", "patch"),
 ];
 
-/// One right: group, resource with its subresource, verb.
+/// An RBAC permission: API group, resource with subresource, and verb.
 type Right = (String, String, String);
 
-/// The entries with this word: most of the log is about other things, and it is long.
+/// The entries that contain `word`. Filtering before parsing is faster, because the log is long.
 fn entries(cluster: &Cluster, word: &str) -> Result<Vec<Value>> {
     let text = std::fs::read_to_string(cluster.audit_log()?)?;
     let lines = text.lines().filter(|line| line.contains(word));
@@ -50,7 +50,7 @@ fn right(entry: &Value) -> Right {
     (at("apiGroup").to_owned(), resource, verb.to_owned())
 }
 
-/// The rights in a role.
+/// The permissions that a role grants.
 fn granted(role: &Value) -> BTreeSet<Right> {
     let list = |value: &Value| -> Vec<String> {
         let items = value.as_array().into_iter().flatten();
@@ -71,7 +71,7 @@ fn granted(role: &Value) -> BTreeSet<Right> {
     rights
 }
 
-/// What was answered to those who asked for a pod's eviction, as codes of HTTP in order.
+/// The HTTP status codes of a pod's eviction requests, in order.
 pub fn evictions(cluster: &Cluster, pod: &str) -> Result<Vec<i64>> {
     let mut entries = entries(cluster, "eviction")?;
     entries.retain(|entry| {
@@ -86,7 +86,7 @@ pub fn evictions(cluster: &Cluster, pod: &str) -> Result<Vec<i64>> {
         .collect())
 }
 
-/// What is written in a namespace, but for leases and events: looked at again and again.
+/// Follows the writes in a namespace, except those to leases and events.
 pub struct Writes {
     log: PathBuf,
     namespace: String,
@@ -94,7 +94,7 @@ pub struct Writes {
 }
 
 impl Writes {
-    /// From now on.
+    /// Starts at the current end of the log.
     pub fn begin(log: &Path, namespace: &str) -> Result<Self> {
         Ok(Self {
             log: log.to_owned(),
@@ -103,7 +103,7 @@ impl Writes {
         })
     }
 
-    /// How many there were since the last look.
+    /// The number of writes since the last call.
     pub fn more(&mut self) -> Result<usize> {
         let mut file = std::fs::File::open(&self.log)?;
         file.seek(SeekFrom::Start(self.read))?;
@@ -120,15 +120,14 @@ impl Writes {
     }
 }
 
-/// Whether this changes something: leases are renewed by the clock, and by events nothing is decided.
+/// Whether an entry is a relevant write. Leases are renewed on a timer, and events influence no decision.
 fn mutates(entry: &Value) -> bool {
     let verb = entry["verb"].as_str().unwrap_or_default();
     let resource = entry["objectRef"]["resource"].as_str().unwrap_or_default();
     !["get", "list", "watch"].contains(&verb) && !["leases", "events"].contains(&resource)
 }
 
-/// How many mutating requests each client with this word in its name made, but for those of leases and events, by the name
-/// that it gave itself.
+/// The number of mutating requests by user agent, among the entries that contain `word`. Leases and events are excluded.
 pub fn mutations_by_agent(cluster: &Cluster, word: &str) -> Result<BTreeMap<String, usize>> {
     let mut counts = BTreeMap::new();
     for entry in entries(cluster, word)? {
@@ -142,7 +141,7 @@ pub fn mutations_by_agent(cluster: &Cluster, word: &str) -> Result<BTreeMap<Stri
     Ok(counts)
 }
 
-/// The operator was denied nothing, and used every right that this tier's scenarios need. The two tiers cover all rights.
+/// Checks that the operator was denied nothing, and used every permission expected in this tier. The two tiers cover all.
 pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
     let entries = entries(cluster, OPERATOR)?;
     let of_operator = || {
@@ -151,7 +150,7 @@ pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
             .filter(|entry| entry["user"]["username"] == OPERATOR)
     };
     let denied: Vec<_> = of_operator()
-        // By its rights: what a quota or a storage class refuses was allowed before.
+        // Only RBAC denials: a request that a quota or a storage class refuses was authorized.
         .filter(|entry| entry["annotations"]["authorization.k8s.io/decision"] == "forbid")
         .map(right)
         .collect();
@@ -171,7 +170,7 @@ pub fn rights_are_the_least(cluster: &Cluster, tier: Tier) -> Result<()> {
     Ok(())
 }
 
-/// Nobody but the operator makes or changes what it owns, but for those that `others` names.
+/// Checks that only the operator, and the users in `others`, create or change the objects that it owns.
 pub fn only_the_operator_writes(cluster: &Cluster, instance: &str, others: &[&str]) -> Result<()> {
     let kinds = [
         "statefulsets",

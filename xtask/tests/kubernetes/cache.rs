@@ -1,4 +1,4 @@
-//! Caches on a real Kubernetes: one of a member on every node, with Redis' own clients on it throughout, and one by itself.
+//! Cache scenarios on Kubernetes: a cluster with a member on every node under continuous load, and a standalone Cache.
 
 use std::process::Command;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use crate::cluster::{Cluster, NAMESERVER, load_image, run, wait};
 use crate::resident::{Resident, Ways};
 use crate::resource::Resource;
 
-/// Where its resources live.
+/// The namespace of these resources.
 pub const NAMESPACE: &str = "cache";
 const KIND: &str = "cache";
 const EXAMPLE: &str = "examples/cache.yaml";
 
-/// Once it serves, in a namespace that admits nothing but the restricted profile.
+/// Creates the Cache in a namespace with the restricted pod security profile, and starts its clients.
 pub fn begin(cluster: &Cluster) -> Result<Resident> {
     let demo = Resource {
         cluster: cluster.make(NAMESPACE)?,
@@ -37,14 +37,14 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         delete: Resource::delete,
     };
     let clients = Clients {
-        // The cluster has the same two cores.
+        // The clients share two cores with the cluster.
         pause: Duration::from_millis(40),
         nameserver: Some(NAMESERVER.into()),
     };
     Resident::begin(demo, ways, clients)
 }
 
-/// The example as it is, used by Redis' own client from outside.
+/// Runs the unchanged example, with redis-cli from outside the cluster.
 fn one_by_itself_forgets_scales_and_goes(cluster: &Cluster) -> Result<()> {
     let alone = Resource {
         cluster: cluster.clone(),
@@ -55,9 +55,9 @@ fn one_by_itself_forgets_scales_and_goes(cluster: &Cluster) -> Result<()> {
     let before = alone.served_by(1)?.remove(0);
     ensure!(redis(&before, &["set", "greeting", "hello"])? == "OK\n");
     alone.replace("alone-che-0")?;
-    // Until the operator has seen it, the status still shows the one that went.
+    // The status shows the deleted pod until the operator has seen the new one.
     wait(
-        "another member, without what was in the first one's memory",
+        "the new member is empty",
         || {
             let after = alone.served_by(1)?.remove(0);
             Ok((redis(&after, &["dbsize"])?.trim() == "0").then_some(()))
@@ -70,7 +70,7 @@ fn one_by_itself_forgets_scales_and_goes(cluster: &Cluster) -> Result<()> {
 }
 
 fn redis(endpoint: &str, command: &[&str]) -> Result<String> {
-    // An address without a pod answers nothing, for minutes.
+    // A connection to an address without a pod would hang for minutes.
     let mut client = Command::new("timeout");
     client
         .args(["5", "redis-cli", "-u", endpoint])
@@ -78,7 +78,7 @@ fn redis(endpoint: &str, command: &[&str]) -> Result<String> {
     run(client)
 }
 
-/// What redis-cli says in a pod, at last. Its image is ours too: that program in the place of a member's.
+/// Runs redis-cli in a pod, and waits until its output ends with `expected`. The image has redis-cli as the member binary.
 pub fn a_pod_hears(cluster: &Cluster, pod: &str, arguments: &[&str], answer: &str) -> Result<()> {
     let image = "quorate.local/redis-cli:1";
     load_image(&[

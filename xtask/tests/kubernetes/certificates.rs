@@ -1,4 +1,4 @@
-//! Members that trust one another, the operator and the clients by a Secret, which is replaced while they serve.
+//! Scenario: members, operator and clients use TLS from a Secret whose CA is rotated under load.
 
 use std::process::Command;
 use std::time::Duration;
@@ -14,9 +14,9 @@ use crate::install::deleted_with_its_data;
 
 const SECRET: &str = "certificates";
 
-/// Old and new authority are both trusted while certificates change hands; then the old one is no more.
+/// Both CAs are trusted while the certificates are replaced, and then the old one is dropped.
 pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
-    // Where the lab's Secret belongs.
+    // The lab's certificates are issued for this namespace.
     let cluster = &cluster.within("default");
     let folder = tempfile::tempdir()?;
     let [old, new] = ["old", "new"].map(Authority::new);
@@ -44,7 +44,7 @@ pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
     };
     let options = ClientOptions {
         trust: Some(trust),
-        // The cluster has the same two cores.
+        // The clients share two cores with the cluster.
         pause: Duration::from_millis(40),
         ..ClientOptions::default()
     };
@@ -66,7 +66,7 @@ pub fn an_authority_is_replaced_under_load(cluster: &Cluster) -> Result<()> {
     cluster.kubectl(&["delete", "secret", SECRET]).map(drop)
 }
 
-/// Replaces the Secret, and waits until its certificate is on every listener for clients.
+/// Replaces the Secret, and waits until every client listener presents its certificate.
 fn every_member_shows_what_is_new(secure: &Demo, secret: &Value) -> Result<()> {
     let certificate = secret["stringData"]["tls.crt"].as_str();
     let certificate = certificate.context("a certificate")?.trim();
@@ -83,7 +83,7 @@ fn every_member_shows_what_is_new(secure: &Demo, secret: &Value) -> Result<()> {
     })
 }
 
-/// Its policy deletes claims.
+/// Checks that the `Delete` retention policy deletes claims on scale-in and on deletion.
 fn it_takes_its_claims_along(secure: &Demo) -> Result<()> {
     secure.scale(1)?;
     secure.wait_ready()?;

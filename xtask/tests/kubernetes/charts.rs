@@ -1,4 +1,4 @@
-//! What the real helm makes of the charts.
+//! Checks what helm renders from the charts.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub fn charts_hold_what_the_files_hold(cluster: &Cluster) -> Result<()> {
         let metadata = definition["metadata"].as_object_mut();
         let annotations = metadata.and_then(|metadata| metadata.remove("annotations"));
         let policy = &annotations.context("annotations")?["helm.sh/resource-policy"];
-        ensure!(policy == "keep", "{name} goes with the chart");
+        ensure!(policy == "keep", "{name} would be deleted with the chart");
     }
     same(&kept, &expected)?;
 
@@ -148,7 +148,7 @@ fn values_reach_their_objects(cluster: &Cluster, chart: &str) -> Result<()> {
     Ok(())
 }
 
-/// helm takes an old Kubernetes for granted where it asks none.
+/// The arguments of `helm template`. Without a cluster, helm assumes an old Kubernetes version.
 fn template<'a>(chart: &'a str, values: &'a str) -> [&'a str; 9] {
     let system = ["--namespace", SYSTEM];
     let [as_real, only] = ["--kube-version=1.34", "--skip-tests"];
@@ -172,13 +172,13 @@ fn objects(text: &str) -> Result<Objects> {
         );
         ensure!(
             objects.insert(name.clone(), meant(object)).is_none(),
-            "{name} is there twice"
+            "duplicate object {name}"
         );
     }
     Ok(objects)
 }
 
-/// An empty string, list or map says as much as none.
+/// Removes empty strings, lists and maps, which are equivalent to absent ones.
 fn meant(value: Value) -> Value {
     let is_empty = |value: &Value| {
         value.as_str().is_some_and(str::is_empty)
@@ -199,14 +199,14 @@ fn same(found: &Objects, expected: &Objects) -> Result<()> {
     let names = |objects: &Objects| objects.keys().cloned().collect::<Vec<_>>();
     ensure!(
         names(found) == names(expected),
-        "{:?} and not {:?}",
+        "found {:?}, expected {:?}",
         names(found),
         names(expected)
     );
     for (name, object) in found {
         ensure!(
             object == &expected[name],
-            "{name}: {object} and not {}",
+            "{name}: found {object}, expected {}",
             expected[name]
         );
     }

@@ -1,4 +1,4 @@
-//! The cluster of `cargo xtask cluster`, with kubectl and helm on it.
+//! Test fixture: the cluster of `cargo xtask cluster`, with kubectl and helm.
 
 use std::fs::File;
 use std::io::Write;
@@ -15,22 +15,22 @@ use serde_json::Value;
 
 use crate::objects::{self, Objects};
 
-/// Against hangs. Two members that join while operators are killed have taken more than half of it, beside other scenarios.
+/// Guards against hangs. Two members joining while operators are killed have taken over half of it, next to other scenarios.
 const DEADLINE: Duration = Duration::from_secs(180);
 
-/// Short enough that nobody waits for it, and four times what a kubelet on a busy machine needs.
+/// The node grace period in seconds: short, but four times what a kubelet on a busy machine needs.
 const NODE_GRACE: &str = "8";
 
-/// How an image gets into the nodes of a cluster that is not ours: a command, which gets an archive.
+/// The variable with the command that loads an image archive into the nodes of an external cluster.
 const LOAD: &str = "QUORATE_LOAD";
 
-/// Who knows the names of its pods, also outside of it.
+/// The cluster's DNS server, which is also reachable from outside.
 pub const NAMESERVER: Ipv4Addr = Ipv4Addr::new(198, 18, 255, 1);
 
-/// One cluster fits on a machine.
+/// Only one cluster fits on a machine.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
-/// Held by the one test that runs.
+/// The lock that the running test holds.
 pub fn turn() -> MutexGuard<'static, ()> {
     ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -42,7 +42,7 @@ pub fn xtask(arguments: &[&str]) -> Command {
     command
 }
 
-/// `cargo xtask cluster` with these.
+/// `cargo xtask cluster` with these arguments.
 pub fn cluster(arguments: &[&str]) -> Command {
     xtask(&[&["cluster"], arguments].concat())
 }
@@ -54,7 +54,7 @@ pub fn run(mut command: Command) -> Result<String> {
     Ok(said)
 }
 
-/// The folder of a module of Go, fetched where it is not there yet.
+/// The folder of a Go module, downloaded if necessary.
 pub fn module(name: &str) -> Result<String> {
     let mut go = Command::new("go");
     go.args(["mod", "download", "-json", name])
@@ -74,28 +74,28 @@ pub fn wait<T>(what: &str, mut look: impl FnMut() -> Result<Option<T>>) -> Resul
         }
         if begun.elapsed() > DEADLINE {
             let why = found.err().map(|error| format!(": {error:#}"));
-            bail!("not in time: {what}{}", why.unwrap_or_default());
+            bail!("timed out waiting until {what}{}", why.unwrap_or_default());
         }
         std::thread::sleep(Duration::from_millis(200));
     }
 }
 
-/// Whether the cluster is not ours: what needs the machine of its nodes is left out there, by name.
+/// Whether to skip a step that needs access to the nodes' machine, because the cluster is external. Prints the step if so.
 pub fn skipped(step: &str) -> bool {
     let is_foreign = foreign().is_some();
     if is_foreign {
-        println!("skipped on a cluster that is not ours: {step}");
+        println!("skipped on an external cluster: {step}");
     }
     is_foreign
 }
 
-/// How images get into the cluster that KUBECONFIG names; none, when the tests start one of their own: that variable alone
-/// may stand in anybody's shell.
+/// The image load command if the tests use the cluster that KUBECONFIG names, or `None` if they start their own.
+/// KUBECONFIG alone does not select a cluster, because it may be set in any shell.
 pub fn foreign() -> Option<String> {
     std::env::var(LOAD).ok().filter(|load| !load.is_empty())
 }
 
-/// Makes an image of the binaries that are built, and loads it into every node.
+/// Builds an image from the compiled binaries, and loads it into every node.
 pub fn load_image(arguments: &[&str]) -> Result<()> {
     let make = [&["image", "--profile=fast", "--no-build"], arguments].concat();
     let Some(load) = foreign() else {
@@ -117,13 +117,13 @@ pub fn load_image(arguments: &[&str]) -> Result<()> {
 #[derive(Clone)]
 pub struct Cluster {
     pub kubeconfig: PathBuf,
-    /// Where kubectl and helm are looked for first.
+    /// The PATH prefix for kubectl and helm.
     tools: String,
     pub namespace: String,
     objects: Objects,
 }
 
-/// A cluster that is taken down when this is dropped, unless it is not ours.
+/// A cluster that is torn down on drop, unless it is external.
 pub struct Running(Cluster);
 
 impl Deref for Running {
@@ -146,12 +146,12 @@ impl Drop for Running {
 }
 
 impl Running {
-    /// Starts one, or takes the one that KUBECONFIG names, with nothing of ours on it.
+    /// Starts a cluster, or uses the external one. Quorate must not be installed on it.
     pub fn up() -> Result<Self> {
         Self::up_with(&[])
     }
 
-    /// The same with more options for `cluster up`.
+    /// Like [`RunningCluster::up`], with more options for `cluster up`.
     pub fn up_with(options: &[&str]) -> Result<Self> {
         let it = match foreign() {
             None => Self::start(options)?,
@@ -162,7 +162,7 @@ impl Running {
                 Self(Cluster::at(kubeconfig.into(), String::new())?)
             }
         };
-        // Before anything is put there: all of it is taken away in the end.
+        // Check before installing anything, because the tests delete everything of Quorate at the end.
         let kinds = it.kubectl(&["api-resources", "-o", "name"])?;
         let has_quorate = kinds.contains("raftclusters.quorate.dev");
         ensure!(!has_quorate, "that cluster has RaftClusters: take another");
@@ -204,13 +204,13 @@ impl Cluster {
         }
     }
 
-    /// A namespace of a scenario's own, in which pods have no more rights than they need.
+    /// Creates a namespace that enforces the restricted pod security profile.
     pub fn make(&self, namespace: &str) -> Result<Self> {
         self.kubectl(&["create", "namespace", namespace])?;
         let restricted = "pod-security.kubernetes.io/enforce=restricted";
         self.kubectl(&["label", "namespace", namespace, restricted])?;
         let made = self.within(namespace);
-        // Pods are refused before it is there.
+        // Pods are refused until it exists.
         wait(&format!("the service account of {namespace}"), || {
             made.get(&["serviceaccount", "default"]).map(Some)
         })?;
@@ -225,7 +225,7 @@ impl Cluster {
         self.objects.get(&self.namespace, what)
     }
 
-    /// What there is of these kinds with this label.
+    /// The objects of these kinds that match the label selector.
     pub fn items(&self, kinds: &[&str], selector: &str) -> Result<Value> {
         self.objects.items(&self.namespace, kinds, selector)
     }
@@ -234,7 +234,7 @@ impl Cluster {
         self.apply_text(&objects.to_string())
     }
 
-    /// Of a file, or of what was made of one.
+    /// Applies YAML or JSON text.
     pub fn apply_text(&self, objects: &str) -> Result<()> {
         let mut command = self.command(&["apply", "-f", "-"]);
         command.stdin(Stdio::piped()).stdout(Stdio::null());
@@ -246,8 +246,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// What the API server has against this object of a kind, made or put in the place of the one of this name; none when
-    /// it takes it.
+    /// Creates an object, or replaces the one named `instead_of`. Returns the API server's error, or `None` if it is accepted.
     pub fn refusal(
         &self,
         kind: &str,
@@ -270,7 +269,7 @@ impl Cluster {
         self.objects.refusal(method, &path, object)
     }
 
-    /// kubectl that runs on, all that it says in this file.
+    /// Starts kubectl in the background, with all output in this file.
     pub fn spawn(&self, arguments: &[&str], says: &Path) -> Result<Child> {
         let says = File::create(says)?;
         let mut command = self.command(arguments);
@@ -283,7 +282,7 @@ impl Cluster {
         self.tool("helm", arguments)
     }
 
-    /// kubectl.
+    /// kubectl, in this namespace.
     pub fn command(&self, arguments: &[&str]) -> Command {
         self.tool("kubectl", arguments)
     }
@@ -308,7 +307,7 @@ impl Cluster {
         Ok(self.state()?.join("audit.log"))
     }
 
-    /// Waits until the kubelet, or the controller of nodes in its place, says so of a pod.
+    /// Waits until a pod's Ready condition has this status.
     pub fn wait_pod(&self, pod: &str, ready: &str) -> Result<()> {
         self.wait_condition("pod", pod, ready)
     }

@@ -1,5 +1,5 @@
-//! A CommitLog of three brokers on a real Kubernetes, used by a client that others wrote (kcat), outside throughout and from pods: it
-//! is sent to a broker by name.
+//! CommitLog scenario on Kubernetes: three brokers under continuous kcat load from outside, and kcat in pods. Clients reach
+//! the brokers by DNS name.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use crate::resident::{Resident, Ways};
 use crate::resource::Resource;
 use crate::tenants::Tenant;
 
-/// Where its resources live.
+/// The namespace of these resources.
 pub const NAMESPACE: &str = "commit-log";
 const KIND: &str = "commitlog";
 const BROKER: &str = "demo-clg-0";
 const IMAGE: &str = "quorate.local/kcat:1";
 
-/// Once it serves, in a namespace that admits nothing but the restricted profile.
+/// Creates the CommitLog in a namespace with the restricted pod security profile, and starts its clients.
 pub fn begin(cluster: &Cluster) -> Result<Resident> {
     let demo = Resource {
         cluster: cluster.make(NAMESPACE)?,
@@ -36,7 +36,7 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
         delete: |demo| deleted_with_its_data(&demo.cluster, demo.kind, demo.name),
     };
     let numbers = Numbers {
-        // The cluster has the same two cores.
+        // The clients share two cores with the cluster.
         pause: Duration::from_millis(100),
         nameserver: Some(NAMESERVER.into()),
         poll_interval: Duration::from_secs(1),
@@ -45,7 +45,7 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
 }
 
 pub fn a_pod_writes(cluster: &Cluster) -> Result<()> {
-    // The image of kcat is ours too: that program in the place of a member's.
+    // The image has kcat as the member binary.
     load_image(&[
         "--tag",
         IMAGE,
@@ -64,7 +64,7 @@ pub fn a_pod_writes(cluster: &Cluster) -> Result<()> {
     })
 }
 
-/// What a pod wrote before all faults another pod reads.
+/// Deletes a broker, and checks that a pod reads what another pod wrote before all faults.
 fn a_broker_is_deleted(demo: &Resident) -> Result<()> {
     demo.window("a broker's pod deleted", &mut || {
         demo.resource.replace(BROKER)?;

@@ -1,4 +1,4 @@
-//! A RaftCluster on the cluster, as kubectl shows it, and the operator that works on it.
+//! Test fixture: a RaftCluster on Kubernetes, and helpers that inspect and kill the operator.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -37,7 +37,7 @@ impl Demo {
         })
     }
 
-    /// Waits until the resource is Degraded for this reason, in words with these; answers in which.
+    /// Waits until the resource is Degraded with this reason and a message that contains `words`. Returns the message.
     pub fn wait_degraded(&self, reason: &str, words: &str) -> Result<String> {
         let what = format!("{} is Degraded: {reason}, {words}", self.name);
         wait(&what, || {
@@ -49,8 +49,8 @@ impl Demo {
         })
     }
 
-    /// Lets clients loose on it: three times as many as the members need, since those that went to a member that is cut
-    /// off wait; and each seldom, since the cluster has the same two cores.
+    /// Starts clients: three times as many as needed, because those on a partitioned member block. Each is slow, because they
+    /// share two cores with the cluster.
     pub fn load(&self) -> Result<Load> {
         let options = ClientOptions {
             clients: 24,
@@ -60,7 +60,7 @@ impl Demo {
         Load::start(self.name, self.endpoints()?, options)
     }
 
-    /// The pod that leads, once one is said to.
+    /// Waits until the status names a leader, and returns its pod.
     pub fn leader(&self) -> Result<String> {
         wait("a leader is known", || {
             Ok(self.resource()?["status"]["leader"]
@@ -69,7 +69,7 @@ impl Demo {
         })
     }
 
-    /// What its StatefulSet is called.
+    /// The name of its StatefulSet.
     pub fn set(&self) -> String {
         format!("{}-rcl", self.name)
     }
@@ -86,15 +86,15 @@ impl Demo {
     }
 }
 
-/// The pod of the operator that leads.
+/// The pod of the leading operator.
 pub fn lease_holder(cluster: &Cluster) -> Result<String> {
     let lease = cluster.within(SYSTEM).get(&["lease", "quorate-operator"])?;
     let holder = lease["spec"]["holderIdentity"].as_str().unwrap_or_default();
-    ensure!(!holder.is_empty(), "nobody leads");
+    ensure!(!holder.is_empty(), "the lease has no holder");
     Ok(holder.to_owned())
 }
 
-/// The operator that leads: its pod, and its process.
+/// The pod and PID of the leading operator.
 pub fn leading_operator(cluster: &Cluster) -> Result<(String, i32)> {
     wait("an operator leads", || {
         let holder = lease_holder(cluster)?;
@@ -103,31 +103,31 @@ pub fn leading_operator(cluster: &Cluster) -> Result<(String, i32)> {
     })
 }
 
-/// The process of an operator's pod.
+/// The PID of an operator's pod.
 pub fn process_of(operator: &str) -> Result<Option<i32>> {
     let program = "/usr/local/bin/quorate-operator";
     process(program, &format!("QUORATE_IDENTITY={operator}"))
 }
 
-/// What an operator counts of itself.
+/// An operator's metrics.
 pub fn metrics(cluster: &Cluster, operator: &str) -> Result<String> {
     let path = format!("/api/v1/namespaces/quorate-system/pods/{operator}:8080/proxy/metrics");
     cluster.kubectl(&["get", "--raw", &path, "--request-timeout=3s"])
 }
 
-/// Kills whichever operator leads, so many times, each while something is left to do. Its pod goes too: kubelet waits
-/// longer each time before it starts the same container again, and another pod's at once.
+/// Kills the leading operator `times` times, each while the resource is not Ready. Its pod is deleted too, because the
+/// kubelet backs off before it restarts a container, but starts a new pod at once.
 pub fn kill_operators(demo: &Demo, times: usize) -> Result<()> {
     if skipped("the operator is killed") {
         return Ok(());
     }
     for _ in 0..times {
-        wait("something is left to do", || {
+        wait("the resource is not Ready", || {
             let resource = demo.resource()?;
             let ready = condition(&resource, "Ready");
             Ok(ready.is_none_or(|ready| ready.0 != "True").then_some(()))
         })?;
-        // Last: a pod that is being deleted may have started the same operator again, and not for long.
+        // Look it up last: a terminating pod may have briefly restarted the same operator.
         let (pod, pid) = leading_operator(&demo.cluster)?;
         signal(pid, Signal::KILL)?;
         wait_ended(pid)?;
@@ -144,7 +144,7 @@ pub fn kill_operators(demo: &Demo, times: usize) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a process has ended.
+/// Waits until a process has exited.
 pub fn wait_ended(pid: i32) -> Result<()> {
     let folder = PathBuf::from(format!("/proc/{pid}"));
     wait("the operator's process has ended", || {
@@ -152,7 +152,7 @@ pub fn wait_ended(pid: i32) -> Result<()> {
     })
 }
 
-/// What curl says, which must succeed.
+/// Runs curl, which must succeed, and returns its output.
 pub fn curl(arguments: &[&str]) -> Result<String> {
     let mut command = Command::new("curl");
     command.args(["-sS", "--max-time", "60"]).args(arguments);

@@ -1,4 +1,4 @@
-//! A node is drained as its administrator does it: budgets count who is ready, and leaders hand over.
+//! Scenario: `kubectl drain` respects the PodDisruptionBudgets, and leaders transfer leadership first.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,12 +14,12 @@ use crate::cluster::wait;
 use crate::pods::{Member, process};
 use crate::tenants::{Tenant, Tenants, dearest_node, in_windows};
 
-/// What the API server answers while the budget is spent.
+/// The API server's response to an eviction while the budget is exhausted.
 const TOO_MANY_REQUESTS: i64 = 429;
 const CREATED: i64 = 201;
 
-/// Only one of each tenant may be away: while another is not ready the pod on that node stays, and it goes when that one is
-/// back.
+/// Each resource allows one unavailable member. While another member is not ready, the pod on the drained node stays.
+/// It is evicted once that member is back.
 pub fn a_drain_waits_for_the_member_that_lags(tenants: Tenants<'_>) -> Result<()> {
     let node = dearest_node(tenants)?;
     let cluster = tenants.first().context("a tenant")?.cluster();
@@ -30,7 +30,7 @@ pub fn a_drain_waits_for_the_member_that_lags(tenants: Tenants<'_>) -> Result<()
         for tenant in tenants {
             lagging.extend(Lagging::of(*tenant, &node)?);
         }
-        // Side by side: what stands still for a minute is taken for wedged.
+        // Wait for all at once: a process that is paused for a minute fails its liveness probe.
         for it in &lagging {
             it.tenant.cluster().wait_pod(&it.pod, "False")?;
         }
@@ -70,7 +70,7 @@ pub fn a_drain_waits_for_the_member_that_lags(tenants: Tenants<'_>) -> Result<()
     Ok(())
 }
 
-/// A member that is stopped, and its peer on the node that is drained.
+/// A paused member, and its peer on the drained node.
 struct Lagging<'a> {
     tenant: &'a dyn Tenant,
     pod: String,
@@ -78,14 +78,14 @@ struct Lagging<'a> {
     peer: Member,
     is_dearest: bool,
     identities: BTreeMap<String, String>,
-    /// What the peer logs until its end.
+    /// The peer's log up to its exit.
     log: PathBuf,
     follow: Child,
     _folder: TempDir,
 }
 
 impl<'a> Lagging<'a> {
-    /// None where no budget protects the tenant.
+    /// `None` if the target has no disruption budget.
     fn of(tenant: &'a dyn Tenant, node: &str) -> Result<Option<Self>> {
         let Some(program) = tenant.program() else {
             return Ok(None);
@@ -100,7 +100,7 @@ impl<'a> Lagging<'a> {
         let lagging = &lagging.context("a member on another node")?.pod;
         let pid = process(program, &format!("QUORATE_NAME={lagging}"))?;
         let pid = pid.context("its process")?;
-        // Nobody knows that of one that does not answer.
+        // Read them first, because a paused member reports none.
         let identities = tenant.identities()?;
         signal(pid, Signal::STOP)?;
         let folder = tempfile::tempdir()?;
@@ -143,7 +143,7 @@ impl<'a> Lagging<'a> {
         let said = std::fs::read_to_string(&self.log)?;
         ensure!(
             !self.is_dearest || self.tenant.left_in_order(&said),
-            "it did not leave in order: {said}"
+            "it did not shut down gracefully: {said}"
         );
         Ok(())
     }

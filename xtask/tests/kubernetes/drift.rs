@@ -1,4 +1,4 @@
-//! What other hands do to owned objects is put back.
+//! Scenario: the operator reverts external changes to the objects that it owns.
 
 use anyhow::{Result, ensure};
 use quorate_world::Load;
@@ -68,7 +68,7 @@ pub fn drift_is_put_back(demo: &Demo, load: &Load) -> Result<()> {
     )
 }
 
-/// By the operator that works now.
+/// Checks the drift counters of the leading operator.
 fn drift_is_counted(cluster: &Cluster, counts: &[(&str, &str, u32)]) -> Result<()> {
     let metrics = metrics(cluster, &lease_holder(cluster)?)?;
     for (drift, object, count) in counts {
@@ -79,8 +79,8 @@ fn drift_is_counted(cluster: &Cluster, counts: &[(&str, &str, u32)]) -> Result<(
     Ok(())
 }
 
-/// By what the last one left on the objects, and said in the status: also where that was taken away, and where the resource
-/// wants something else by now.
+/// Drift during an operator outage is detected from the annotations and status that the last operator left. That includes
+/// removed annotations, and a spec that changed in the meantime.
 fn drift_while_no_operator_works_is_found(demo: &Demo) -> Result<()> {
     let cluster = &demo.cluster;
     let system = cluster.within(SYSTEM);
@@ -115,10 +115,10 @@ fn drift_while_no_operator_works_is_found(demo: &Demo) -> Result<()> {
     cluster.kubectl(&["label", "service", "demo-rcl-client", &unmarked])?;
     demo.patch(&json!({ "service": { "annotations": { "example.com/team": "a" } } }))?;
     scaled("--replicas=2")?;
-    // The pods are known without their StatefulSet: nobody says that the group has lost its leader.
+    // The pods are still found without their StatefulSet, so the status must not report a lost leader.
     let reason = "--for=jsonpath={.status.conditions[?(@.type==\"Ready\")].reason}=Repairing";
     cluster.kubectl(&["wait", "raftcluster/demo", reason, "--timeout=60s"])?;
-    wait("what was done meanwhile is put back", || {
+    wait("the drift is reverted", || {
         cluster.get(&["networkpolicy", "demo-rcl"])?;
         cluster.get(&["statefulset", "demo-rcl"])?;
         let now = cluster.get(&["service", "demo-rcl-peers"])?["spec"].take();
@@ -132,7 +132,7 @@ fn drift_while_no_operator_works_is_found(demo: &Demo) -> Result<()> {
     })
 }
 
-/// Without it they would outlive the resource.
+/// Without an owner reference, objects would outlive the resource.
 fn a_lost_owner_is_given_back(cluster: &Cluster) -> Result<()> {
     let orphaned = json!({ "metadata": { "ownerReferences": null } }).to_string();
     for kind in ["networkpolicy", "statefulset"] {
@@ -146,7 +146,7 @@ fn a_lost_owner_is_given_back(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Beside each of these an apply of ours is invalid: two ports of one name, two fields that exclude each other.
+/// Each of these edits makes the operator's apply invalid: two ports with one name, or two mutually exclusive fields.
 fn edits_that_exclude_ours_are_taken_back(cluster: &Cluster) -> Result<()> {
     let port = |path: &str| json!([{ "op": "replace", "path": path, "value": 80 }]);
     let container = "/spec/template/spec/containers/0/ports/0/containerPort";

@@ -1,4 +1,4 @@
-//! The experiments of `chaos-mesh/`, by Chaos Mesh itself: its webhooks judge all, and what it does to pods is done.
+//! Runs `chaos-mesh/` on the real Chaos Mesh: its webhooks validate every file, and the pod experiments are executed.
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::{Load, Prometheus};
@@ -9,7 +9,7 @@ use crate::demo::Demo;
 use crate::install::{Tier, path};
 use crate::watched::under_its_rules;
 
-/// None has a field that is unknown there, or a value that is refused.
+/// Installs Chaos Mesh, and checks that it accepts every experiment.
 pub fn chaos_mesh_takes_the_experiments(cluster: &Cluster) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
@@ -21,7 +21,7 @@ pub fn chaos_mesh_takes_the_experiments(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// What its files for pods say comes true, and nothing more: clients are served again, and judged in the end.
+/// Runs the pod experiments, and checks their expected conditions and alerts. The clients' history is checked later.
 pub fn chaos_mesh_fails_members(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
@@ -61,7 +61,7 @@ fn comes_true(demo: &Demo, load: &Load, name: &str, prometheus: Option<&Promethe
         let injected = "--for=condition=AllInjected";
         let injected = ["wait", "podchaos", name, injected, "--timeout=60s"];
         demo.cluster.kubectl(&injected)?;
-        // It may have been so for a second only; the time of the last change tells.
+        // The condition may have held only briefly, so compare the transition time.
         wait(&format!("{expected}, as {file} says"), || {
             let changed = told()?["lastTransitionTime"] != before["lastTransitionTime"];
             Ok(changed.then_some(()))
@@ -74,14 +74,14 @@ fn comes_true(demo: &Demo, load: &Load, name: &str, prometheus: Option<&Promethe
                 Ok(Some(()))
             })?;
         }
-        // Chaos Mesh ends what it does before the object goes.
+        // Chaos Mesh removes the fault before the object is deleted.
         demo.cluster.kubectl(&["delete", "podchaos", name])?;
         demo.wait_ready()
     })?;
     Ok(())
 }
 
-/// An experiment on the example where it lives here.
+/// Loads an experiment, retargeted at this namespace.
 fn of_namespace(file: &str, namespace: &str) -> Result<Value> {
     let text = std::fs::read_to_string(path(file))?;
     let mut experiment: Value = serde_saphyr::from_str(&text)?;

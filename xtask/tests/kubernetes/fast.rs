@@ -1,4 +1,4 @@
-//! What CI runs: one cluster serves every scenario, side by side in namespaces where they wait more than they work.
+//! The fast tier, which CI runs. All scenarios share one cluster, and those that mostly wait run in parallel namespaces.
 
 use anyhow::Result;
 
@@ -25,7 +25,7 @@ use crate::traces::the_model_and_the_controller_come_to_the_same;
 use crate::watched::{a_page_is_told_and_ends, prometheus_has_an_operator};
 use crate::web::Web;
 
-/// kubectl's own user, for what the test does by hand.
+/// kubectl's user, which makes the test's own edits.
 const BY_HAND: &str = "admin";
 const COLLECTOR: &str = "system:serviceaccount:kube-system:generic-garbage-collector";
 
@@ -48,10 +48,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         the_operator_is_installed(&cluster)
     })?;
 
-    // The kinds: each that follows has its example here, and shares the nodes' faults.
+    // One example of each kind. They all go through the same node faults.
     let raft_cluster = stage("a RaftCluster serves", || RaftCluster::begin(&cluster))?;
-    if !skipped("somebody is told") {
-        stage("somebody is told", || {
+    if !skipped("an alert fires") {
+        stage("an alert fires", || {
             a_page_is_told_and_ends(&raft_cluster.demo)
         })?;
         prometheus_has_an_operator(&cluster)?;
@@ -80,7 +80,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         tenant.suffer(Tier::Fast)?;
     }
     for tenant in tenants {
-        stage("judged and deleted", || tenant.end())?;
+        stage("verified and deleted", || tenant.end())?;
     }
 
     if !skipped("the audit log is read") {
@@ -101,14 +101,14 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     if foreign().is_some() {
         return Ok(());
     }
-    stage("the cluster goes", || {
+    stage("the cluster is torn down", || {
         nothing_is_left(&state, &before)?;
         what_was_killed_half_way_up_can_be_taken_down(&state)?;
         nothing_is_left(&state, &before)
     })
 }
 
-/// Nobody but those that a scenario starts for itself works on resources.
+/// The scenarios that run before the operator is installed. Some start their own operators.
 fn without_an_operator<'a>(cluster: &'a Running, web: Option<&'a Web>) -> Vec<Scenario<'a>> {
     let mut scenarios: Vec<Scenario<'a>> = vec![
         (

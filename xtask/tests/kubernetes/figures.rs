@@ -1,5 +1,5 @@
-//! The time without writes over many runs, and writes per second beside the embedded host. It measures, so CI leaves
-//! it out; as root, after `.ci/e2e` has built:
+//! Benchmark: write unavailability over many failovers, and throughput compared with the embedded host. CI does not run it.
+//! Run it as root, after `.ci/e2e` has built:
 //! `cargo test --profile fast --locked --workspace --test kubernetes -- --ignored --nocapture ten_runs`.
 
 use std::time::Duration;
@@ -33,7 +33,7 @@ fn ten_runs_of_a_pods_deletion_and_a_nodes_loss() -> Result<()> {
         lost.push(a_node_is_killed_and_restored(&[&example])?);
     }
     let demo = example.judge()?;
-    // On the cluster and beside it, with the same machine to share.
+    // Both run on the same machine.
     let endpoints = demo.endpoints()?.join(",");
     let bench = "bench raft-cluster --profile fast --seconds 5 --clients 1,100 --failovers 0";
     let bench: Vec<_> = bench.split(' ').collect();

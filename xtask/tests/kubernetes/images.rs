@@ -1,18 +1,18 @@
-//! The image that users get.
+//! Checks the shipped container image.
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, run, wait, xtask};
 
-/// What a namespace that enforces `restricted` demands of a container, and more.
+/// A security context that satisfies the `restricted` profile, with a read-only root file system.
 pub fn restricted() -> Value {
     json!({
         "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] },
     })
 }
 
-/// A pod of our image on one node. Its user is the image's own: kubelet refuses root.
+/// A pod of our image on one node. It runs as the image's user, and the kubelet would refuse root.
 fn of_our_image(name: &str, node: &str, command: &[&str]) -> Value {
     json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name },

@@ -1,4 +1,4 @@
-//! The operator, as its documentation installs it: by helm, from the charts.
+//! Installs, upgrades and uninstalls the operator with helm, as its documentation describes.
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -9,17 +9,17 @@ use crate::together::stage;
 /// Where the operator runs.
 pub const SYSTEM: &str = "quorate-system";
 
-/// Where tests start a Prometheus, when they want one: pods reach it too.
+/// The address of the Prometheus that some tests start. Pods can reach it.
 pub const PROMETHEUS: &str = "198.18.255.1:19090";
-/// The id of the controller that runs its analyses.
+/// The instance ID of the Argo Rollouts controller that runs the analyses.
 pub const ARGO_INSTANCE: &str = "lab";
 
 const OPERATOR: &str = "quorate";
 const DEFINITIONS: &str = "quorate-crds";
-/// The charts as they were on 2026-12-21, of two kinds.
+/// The 0.1.0 charts, which have two kinds.
 const OLDER: &str = "xtask/tests/kubernetes/older";
 
-/// How much is done.
+/// The test tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tier {
     /// What CI runs.
@@ -29,7 +29,7 @@ pub enum Tier {
 }
 
 impl Tier {
-    /// How often an operator is killed while something is under way.
+    /// How often the operator is killed during an operation.
     pub fn kills(self) -> usize {
         match self {
             Self::Fast => 1,
@@ -52,7 +52,7 @@ pub fn definitions_are_installed(cluster: &Cluster) -> Result<()> {
     cluster.kubectl(&established).map(drop)
 }
 
-/// What somebody has who upgrades to what there is today: definitions first, as the documentation says.
+/// Installs the older charts and upgrades the CRDs, which is the documented first step of an upgrade.
 pub fn older_charts_are_installed(cluster: &Cluster) -> Result<()> {
     let older = |chart| path(&format!("{OLDER}/{chart}-0.1.0.tgz"));
     let make = ["--create-namespace"];
@@ -93,14 +93,14 @@ pub fn it_has_what_it_needs(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// While resources serve: the operators are replaced, and members only where `image` is another than they run.
+/// Upgrades the charts while resources serve. Members restart only if `image` differs from theirs.
 pub fn the_operator_is_upgraded(cluster: &Cluster, image: &str) -> Result<()> {
     helm(cluster, "upgrade", DEFINITIONS, &today(DEFINITIONS), &[])?;
     let more = &format!(
         "image={image},log=info,podMonitor.enabled=true,dashboards=true,{}",
         neighbours()
     );
-    // An older chart had fewer values: those that are new have their defaults.
+    // Values that the older chart lacked get their defaults.
     let options = ["--reset-then-reuse-values", "--set", more];
     helm(cluster, "upgrade", OPERATOR, &today(OPERATOR), &options)?;
     it_runs(cluster)
@@ -123,7 +123,7 @@ fn helm(cluster: &Cluster, what: &str, name: &str, chart: &str, options: &[&str]
     run(cluster.within(SYSTEM).helm(&arguments)).map(drop)
 }
 
-/// Definitions and resources outlive both charts. A cluster that is not ours is left as it was, and ours goes as a whole.
+/// Checks that CRDs and resources outlive both charts. An external cluster is then cleaned up. Ours is torn down anyway.
 pub fn all_is_uninstalled(cluster: &Cluster, namespaces: &[&str]) -> Result<()> {
     cluster.apply(&json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RaftCluster", "metadata": { "name": "kept" }, "spec": { "paused": true },
@@ -140,19 +140,19 @@ pub fn all_is_uninstalled(cluster: &Cluster, namespaces: &[&str]) -> Result<()> 
     cluster.kubectl(&["delete", "-f", &path("crds")]).map(drop)
 }
 
-/// Of a resource whose volumes go with it: by the command that the refusal tells.
+/// Deletes a resource whose volumes are deleted with it, after running the confirmation that the refusal suggests.
 pub fn deleted_with_its_data(cluster: &Cluster, kind: &str, name: &str) -> Result<()> {
     let delete = ["delete", kind, name];
     let refused = cluster.command(&delete).output()?;
     let refusal = String::from_utf8(refused.stderr)?;
     let (_, confirm) = refusal
         .split_once("say so first: kubectl ")
-        .with_context(|| format!("it went without a question: {refusal}"))?;
+        .with_context(|| format!("the deletion needed no confirmation: {refusal}"))?;
     cluster.kubectl(&confirm.split_whitespace().collect::<Vec<_>>())?;
     cluster.kubectl(&delete).map(drop)
 }
 
-/// A file of the repository.
+/// The path of a file in the repository.
 pub fn path(name: &str) -> String {
     format!("{}/../{name}", env!("CARGO_MANIFEST_DIR"))
 }

@@ -1,4 +1,4 @@
-//! The tables of rules, on the real API server.
+//! Runs the validation test cases against the real API server.
 
 use anyhow::{Context, Result, ensure};
 use quorate_api::cases::{By, Case};
@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 
-/// Every CEL rule and every immutable field.
+/// Covers every CEL rule and every immutable field.
 pub fn the_api_server_judges_as_the_tables_say(cluster: &Cluster) -> Result<()> {
-    // The cases' own namespace.
+    // The namespace that the cases use.
     let cluster = &cluster.within("default");
     let (mut tried, mut faults) = (0, Vec::new());
     for kind in kinds() {
@@ -33,7 +33,7 @@ pub fn the_api_server_judges_as_the_tables_say(cluster: &Cluster) -> Result<()> 
         tried += cases.len();
     }
     ensure!(faults.is_empty(), "{faults:#?}");
-    println!("{tried} cases were judged by the API server");
+    println!("{tried} cases were validated by the API server");
     Ok(())
 }
 

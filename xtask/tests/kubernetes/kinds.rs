@@ -1,4 +1,4 @@
-//! What the fast tier has no time for, of each kind that is like any other in it. It belongs to the long tier (see `soak`).
+//! Soak tier: upgrades and scales a Cache, a RateLimiter and a CommitLog under load.
 
 use anyhow::Result;
 
@@ -9,7 +9,7 @@ use crate::tenants::Tenant;
 use crate::together::{Scenario, stage, together};
 use crate::{cache, commit_log, rate_limiter};
 
-/// Side by side: each mostly waits.
+/// The kinds run in parallel, because each mostly waits.
 #[test]
 #[ignore = "the long tier"]
 fn residents_are_upgraded_and_scaled_under_their_clients() -> Result<()> {
@@ -27,7 +27,7 @@ fn residents_are_upgraded_and_scaled_under_their_clients() -> Result<()> {
     ])
 }
 
-/// `holds` judges what its clients cannot see.
+/// `holds` checks what the clients cannot see.
 fn scenario(resident: Resident, holds: fn(&Resident) -> Result<()>) -> Scenario<'static> {
     let kind = resident.resource.kind;
     let steps = move || {

@@ -1,4 +1,4 @@
-//! `cargo xtask cluster` as a user has it: nothing is left of a cluster in the end, nor after a crash.
+//! Checks that `cargo xtask cluster` leaves nothing on the machine, even after it is killed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 
 use crate::cluster::{cluster as controlled, run, wait};
 
-/// What `down` must leave as it found it.
+/// The machine state that `down` must restore.
 #[derive(Debug, PartialEq)]
 pub struct Machine {
     links: BTreeSet<PathBuf>,

@@ -1,6 +1,6 @@
-//! Quorate on a real Kubernetes: the cluster that `cargo xtask cluster` makes, and the operator on it.
+//! End-to-end tests of the operator on the real Kubernetes cluster that `cargo xtask cluster` creates.
 //!
-//! They need root and a machine on which no such cluster runs, or another cluster (docs/cluster.md).
+//! They need root and a machine on which no such cluster runs, or an external cluster (docs/cluster.md).
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod analyses;

@@ -189,7 +189,7 @@ fn counters() -> Result<BTreeMap<String, f64>> {
         .collect()
 }
 
-/// Creates those that are missing to so many.
+/// Creates resources until there are `count`.
 async fn make(resources: &Api<DynamicObject>, count: usize, scheduler: &str) -> Result<()> {
     let there = resources.list(&ListParams::default()).await?.items.len();
     for number in there..count {

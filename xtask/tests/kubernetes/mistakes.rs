@@ -1,4 +1,4 @@
-//! What a user may get wrong.
+//! Scenario: configuration mistakes that keep pods from running are reported in the status.
 
 use anyhow::{Result, ensure};
 use serde_json::json;
@@ -6,7 +6,7 @@ use serde_json::json;
 use crate::cluster::{Cluster, wait};
 use crate::demo::Demo;
 
-/// What a user may get wrong, each said in words, and the first of them at a glance.
+/// Each mistake gets a Degraded message, and its reason appears in `kubectl get`.
 pub fn what_keeps_pods_from_running_is_told(cluster: &Cluster) -> Result<()> {
     let cluster = &cluster.make("mistakes")?;
     let quota = json!({
@@ -54,7 +54,7 @@ pub fn what_keeps_pods_from_running_is_told(cluster: &Cluster) -> Result<()> {
         let resource = Demo::new(cluster.clone(), name);
         let told = resource.wait_degraded(reason, words)?;
         println!("{name}: {told}");
-        // A volume that is late comes before all else for a moment.
+        // A volume that binds late briefly takes precedence over other reasons.
         wait(&format!("{name} shows {reason}"), || {
             let table = cluster.kubectl(&["get", "raftcluster", name])?;
             ensure!(table.contains(reason), "{table}");

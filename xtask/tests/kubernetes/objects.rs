@@ -1,5 +1,4 @@
-//! What the API server holds, asked by a client in this process: the tests look so often that the start of a kubectl for
-//! each look would be most of what they cost the machine.
+//! An in-process API client. The tests poll so often that starting kubectl each time would be most of their CPU cost.
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -12,7 +11,7 @@ use kube::{Client, Config};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-/// By name and plural: where it is served, and whether it lies in a namespace.
+/// Singular, plural, API path, and whether the kind is namespaced.
 const KINDS: [(&str, &str, &str, bool); 19] = [
     ("node", "nodes", "api/v1", false),
     ("persistentvolume", "persistentvolumes", "api/v1", false),
@@ -65,10 +64,10 @@ const KINDS: [(&str, &str, &str, bool); 19] = [
     ("commitlog", "commitlogs", "apis/quorate.dev/v1alpha1", true),
 ];
 
-/// A client that does not wait for a server that is away.
+/// The read timeout, so that the client does not hang on an unreachable server.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How our own clients reach the cluster that this file names.
+/// The client configuration for this kubeconfig.
 pub async fn config(kubeconfig: &Path) -> Result<Config> {
     let kubeconfig = Kubeconfig::read_from(kubeconfig)?;
     let options = KubeConfigOptions::default();
@@ -95,7 +94,7 @@ impl Objects {
         })
     }
 
-    /// As `kubectl get -o json` has it of these: `KIND NAME`, `KIND`, or `KIND -l SELECTOR`.
+    /// Like `kubectl get -o json` with `KIND NAME`, `KIND`, or `KIND -l SELECTOR`.
     pub fn get(&self, namespace: &str, what: &[&str]) -> Result<Value> {
         let [kind, rest @ ..] = what else {
             anyhow::bail!("get what?")
@@ -112,7 +111,7 @@ impl Objects {
         answer.with_context(|| format!("{what:?} in {namespace}"))
     }
 
-    /// What the API server has against this, in its words; none when it takes it.
+    /// Sends a request. Returns the API server's error message, or `None` if it is accepted.
     pub fn refusal(&self, method: Method, path: &str, body: &Value) -> Result<Option<String>> {
         let request = http::Request::builder().method(method).uri(path);
         let request = request
@@ -125,7 +124,7 @@ impl Objects {
         }
     }
 
-    /// Of several kinds the items alone.
+    /// The matching objects of several kinds, as one array.
     pub fn items(&self, namespace: &str, kinds: &[&str], selector: &str) -> Result<Value> {
         let mut all = Vec::new();
         for kind in kinds {
@@ -136,7 +135,7 @@ impl Objects {
     }
 }
 
-/// Where objects of a kind are served.
+/// The API path of a kind.
 pub fn path(namespace: &str, kind: &str) -> Result<String> {
     let found = KINDS
         .iter()

@@ -1,4 +1,4 @@
-//! Pods, as those who share a fault compare them.
+//! Pod snapshots, for comparing pods before and after a fault.
 
 use std::collections::BTreeMap;
 
@@ -7,20 +7,20 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 
-/// A pod, with where it runs and what.
+/// A pod, with its placement and image.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Member {
     pub pod: String,
     pub uid: String,
     pub node: String,
     pub address: String,
-    /// Of the container, once there is one.
+    /// The container ID. Empty until there is a container.
     pub container: String,
     pub image: String,
     pub revision: String,
 }
 
-/// By name.
+/// The matching pods, by name.
 pub fn pods(cluster: &Cluster, selector: &str) -> Result<BTreeMap<String, Member>> {
     let pods = cluster.get(&["pods", "-l", selector])?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -40,7 +40,7 @@ pub fn pods(cluster: &Cluster, selector: &str) -> Result<BTreeMap<String, Member
         .collect())
 }
 
-/// The process of a container, by how its pod names the program and by a variable of its own.
+/// The PID of a container's process, found by its program name and one of its environment variables.
 pub fn process(program: &str, variable: &str) -> Result<Option<i32>> {
     let (program, variable) = (format!("{program}\0"), format!("{variable}\0"));
     for entry in std::fs::read_dir("/proc")? {

@@ -1,5 +1,4 @@
-//! A RaftCluster on a real Kubernetes, with clients on it throughout: everything that `quorate up` does, by the same
-//! decisions, and what only a cluster can do to it.
+//! RaftCluster scenarios on Kubernetes under continuous load: scaling, upgrades, volumes, drift and operator failures.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,18 +24,18 @@ use crate::upgrades::images_are_replaced;
 use crate::volumes::{a_volume_is_lost_while_operators_are_killed, volumes_grow};
 use crate::watched::prometheus_operator_has_the_rules;
 
-/// Where its resources live.
+/// The namespace of these resources.
 pub const NAMESPACE: &str = "raftcluster";
 const KEYS: usize = 1000;
 
-/// The example, with clients on it.
+/// The example resource and its clients.
 pub struct RaftCluster {
     pub demo: Demo,
     pub load: Load,
 }
 
 impl RaftCluster {
-    /// Once it serves.
+    /// Creates the example, checks that it serves, and starts the clients.
     pub fn begin(cluster: &Cluster) -> Result<Self> {
         let demo = Demo::new(cluster.make(NAMESPACE)?, "demo");
         the_example_serves(&demo)?;
@@ -45,7 +44,7 @@ impl RaftCluster {
         Ok(Self { demo, load })
     }
 
-    /// Answers the longest time without writes.
+    /// Deletes the leader's pod, and returns the longest time without writes.
     pub fn the_leader_is_deleted(&self) -> Result<Duration> {
         let demo = &self.demo;
         let leader = demo.leader()?;
@@ -55,7 +54,7 @@ impl RaftCluster {
         Ok(without)
     }
 
-    /// Judges what clients saw; it lives on.
+    /// Stops the clients and checks their history. The resource keeps running.
     pub fn judge(self) -> Result<Demo> {
         self.demo.wait_ready()?;
         self.load.finish(&self.demo.endpoints()?)?;
@@ -92,7 +91,7 @@ impl Tenant for RaftCluster {
         Some("quorate-raft-cluster")
     }
 
-    /// The others elect a leader only after the old one was silent: this one saw its successor since it made it.
+    /// An election would happen only after the leader fell silent. It can see its successor only if it transferred leadership.
     fn left_in_order(&self, log: &str) -> bool {
         let handed_over = log.split("leadership is handed over").nth(1);
         handed_over.is_some_and(|after| after.contains("role=Follower"))
@@ -113,7 +112,7 @@ impl Tenant for RaftCluster {
                     if tier == Tier::Fast {
                         return Ok(());
                     }
-                    // Not beside it: with a third group under load, two cores kept operators from their lease.
+                    // Not in parallel: a third group under load made operators lose their lease on two cores.
                     stage("certificates", || {
                         an_authority_is_replaced_under_load(&demo.cluster)
                     })
@@ -128,7 +127,7 @@ impl Tenant for RaftCluster {
                 Box::new(|| what_keeps_pods_from_running_is_told(&demo.cluster)),
             ),
         ])?;
-        // Who works is known, and what was counted: no operator is killed meanwhile.
+        // These stages need a known leading operator and its counters, so no operator is killed during them.
         stage("scaled to three", || scaled_to_three(demo, load))?;
         stage("drift", || drift_is_put_back(demo, load))?;
         stage("Chaos Mesh", || {
@@ -145,7 +144,7 @@ impl Tenant for RaftCluster {
     }
 }
 
-/// The example in the namespace of its kind.
+/// The example manifest, with this resource's name and namespace.
 fn example(demo: &Demo) -> Result<Value> {
     let text = std::fs::read_to_string(path("examples/raft-cluster.yaml"))?;
     let mut example: Value = serde_saphyr::from_str(&text)?;
@@ -154,7 +153,7 @@ fn example(demo: &Demo) -> Result<Value> {
     Ok(example)
 }
 
-/// In a namespace that admits nothing but the restricted profile.
+/// Runs in a namespace with the restricted pod security profile.
 fn the_example_serves(demo: &Demo) -> Result<()> {
     let applied = Instant::now();
     demo.cluster.apply(&example(demo)?)?;
@@ -188,7 +187,7 @@ fn the_example_serves(demo: &Demo) -> Result<()> {
     Ok(())
 }
 
-/// The image of curl is ours too: that binary in the place of a member's.
+/// The image has curl as the member binary.
 fn a_pod_reads_by_dns_name(demo: &Demo) -> Result<()> {
     let image = "quorate.local/curl:1";
     let curl = "quorate-raft-cluster=/usr/bin/curl";
@@ -228,8 +227,8 @@ fn it_scales_while_operators_are_killed(demo: &Demo, load: &Load, tier: Tier) ->
             kill_operators(demo, tier.kills())?;
             demo.wait_ready()
         })?;
-        // Who left serves nobody any more; its pod may take a moment longer.
-        let identities = wait("nobody else is there", || {
+        // A removed member no longer serves, but its pod may linger.
+        let identities = wait("only the wanted members remain", || {
             let identities = demo.identities()?;
             Ok((identities.len() == members as usize).then_some(identities))
         })?;
@@ -255,13 +254,13 @@ fn scaled_to_three(demo: &Demo, load: &Load) -> Result<()> {
     Ok(())
 }
 
-/// It wakes up after another has taken over, finds the lease lost, and waits for it as it did in the beginning.
+/// The paused operator resumes after another has taken over, finds that it lost the lease, and returns to standby.
 fn a_paused_operator_is_succeeded(demo: &Demo, load: &Load) -> Result<()> {
     demo.window(load, "scaled to 3, the operator paused", || {
         let (paused, pid) = leading_operator(&demo.cluster)?;
         signal(pid, Signal::STOP)?;
         demo.scale(3)?;
-        // Not until the group is Ready: a kubelet ends what it cannot probe for 20 s.
+        // Do not wait until the group is Ready: the kubelet kills a container that fails its probes for 20 s.
         wait("another operator leads", || {
             Ok((lease_holder(&demo.cluster)? != paused).then_some(()))
         })?;
@@ -303,7 +302,7 @@ fn it_goes_and_leaves_its_claims(demo: &Demo) -> Result<()> {
     let kept = claims["items"].as_array().map_or(0, Vec::len);
     ensure!(
         kept == 5,
-        "the policy keeps the claims of all ordinals that ever were: {kept}"
+        "the policy must keep the claims of all five ordinals: {kept}"
     );
     Ok(())
 }

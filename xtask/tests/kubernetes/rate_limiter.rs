@@ -1,4 +1,4 @@
-//! RateLimiters on a real Kubernetes: one whose members keep limits together, asked throughout, and one by itself.
+//! RateLimiter scenarios on Kubernetes: a cluster under continuous load, and a standalone limiter.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::resource::Resource;
 
 const KIND: &str = "ratelimiter";
 const EXAMPLE: &str = "examples/rate-limiter.yaml";
-/// Nodes are cut off, killed and drained while a member stands still; what each of them keeps may be lost.
+/// A node is partitioned, killed and drained, and a member is paused. Each fault may lose counters.
 const FAULTS: usize = 4;
 
-/// Once it serves, in the namespace of a Cache that has the same name.
+/// Creates the RateLimiter, in the namespace of a Cache with the same name, and starts its clients.
 pub fn begin(cluster: &Cluster) -> Result<Resident> {
     let demo = Resource {
         cluster: cluster.within(NAMESPACE),
@@ -30,20 +30,20 @@ pub fn begin(cluster: &Cluster) -> Result<Resident> {
     a_pod_hears(&demo.cluster, "asker", &throttle, "0\n1\n0\n-1\n3600\n")?;
     let ways = Ways {
         program: "quorate-rate-limiter",
-        // The sixth has no vote.
+        // The sixth member is a non-voter.
         sizes: [(6, 6), (3, 3)],
         suffer: |demo| one_by_itself_scales_where_that_is_asked_for(&demo.resource.cluster),
         delete: Resource::delete,
     };
     let questions = RateLimitWorkload {
-        // The cluster has the same two cores.
+        // The clients share two cores with the cluster.
         pause: Duration::from_millis(200),
         faults: FAULTS,
     };
     Resident::begin(demo, ways, questions)
 }
 
-/// After members came and went as planned.
+/// Checks that planned membership changes lost no counter.
 pub fn nothing_is_in_doubt(demo: &Resident) -> Result<()> {
     if skipped("pods are asked by their addresses") {
         return Ok(());
@@ -57,7 +57,7 @@ pub fn nothing_is_in_doubt(demo: &Resident) -> Result<()> {
     })
 }
 
-/// The example as it is, asked from outside.
+/// Runs the unchanged example, with curl from outside the cluster. It scales only in mode `PerMember`.
 fn one_by_itself_scales_where_that_is_asked_for(cluster: &Cluster) -> Result<()> {
     let alone = Resource {
         cluster: cluster.clone(),

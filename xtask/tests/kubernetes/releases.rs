@@ -18,7 +18,7 @@ use crate::together::{Scenario, stage, together};
 
 const NEW_IMAGE: &str = "quorate.local/quorate:dev";
 const OLD_IMAGE: &str = "quorate.local/quorate:released";
-/// The clients' pause between operations: the cluster has the same two cores.
+/// The clients' pause between operations: they share two cores with the cluster.
 const REST: Duration = Duration::from_millis(100);
 
 #[test]

@@ -1,5 +1,4 @@
-//! A resource that bears what all bear and is like any other in that, with clients on it: what is special about its kind it is
-//! told.
+//! A generic fixture for a resource under client load. The steps that differ by kind are passed in as hooks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,27 +14,27 @@ use crate::pods::Member;
 use crate::resource::Resource;
 use crate::tenants::{Inject, Tenant};
 
-/// What only its kind knows.
+/// The steps and settings that differ by kind.
 pub struct Ways {
-    /// What its containers run.
+    /// The member binary.
     pub program: &'static str,
-    /// What it is scaled to, out and in again, and how many pods it has then.
+    /// The size to scale out to and back in to, each with the resulting number of pods.
     pub sizes: [(u32, usize); 2],
-    /// The faults that are its own.
+    /// Injects the kind's own faults.
     pub suffer: fn(&Resident) -> Result<()>,
-    /// Deletes it.
+    /// Deletes the resource.
     pub delete: fn(&Resource) -> Result<()>,
 }
 
 pub struct Resident {
     pub resource: Resource,
     ways: Ways,
-    /// None on a cluster whose members' names nobody knows here.
+    /// `None` on an external cluster, whose pod names do not resolve here.
     load: Option<Load>,
 }
 
 impl Resident {
-    /// Lets clients loose on a resource that serves.
+    /// Starts clients on a resource that is Ready.
     pub fn begin(resource: Resource, ways: Ways, workload: impl Workload) -> Result<Self> {
         let load = match skipped("clients that are sent on by pods' names") {
             true => None,
@@ -51,7 +50,7 @@ impl Resident {
         })
     }
 
-    /// Every member is restarted once, under its clients.
+    /// A missing image stops the upgrade at one pod. A valid upgrade then restarts every member under load.
     pub fn a_missing_image_stops_at_one_and_an_upgrade_heals(&self) -> Result<()> {
         let (resource, kind) = (&self.resource, self.resource.kind);
         let old = resource.members()?;
@@ -81,7 +80,7 @@ impl Resident {
             .map(drop)
     }
 
-    /// Under its clients too.
+    /// Scales out and in under load.
     pub fn it_scales_out_and_in(&self) -> Result<()> {
         let (resource, kind) = (&self.resource, self.resource.kind);
         for (size, pods) in self.ways.sizes {
@@ -97,7 +96,7 @@ impl Resident {
     }
 }
 
-/// Until none is left. The deadline is against hangs, so each has it anew.
+/// Waits until `left` reaches zero. The deadline guards against hangs, so it restarts with each step.
 fn one_by_one(what: &str, left: impl Fn() -> Result<usize>) -> Result<()> {
     let mut before = left()?;
     while before > 0 {
@@ -115,7 +114,7 @@ impl Tenant for Resident {
         self.resource.members()
     }
 
-    /// As the operator has marked their claims.
+    /// Read from the operator's annotations on the claims.
     fn identities(&self) -> Result<BTreeMap<String, String>> {
         let selector = self.resource.selector();
         let claims = self.resource.cluster.get(&["pvc", "-l", &selector])?;

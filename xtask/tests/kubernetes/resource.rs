@@ -1,4 +1,4 @@
-//! A resource of any kind on the cluster, as kubectl shows it.
+//! Test fixture: a resource of any kind on the cluster.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,16 +13,16 @@ use crate::install::path;
 use crate::pods::{Member, pods};
 use crate::together::meanwhile;
 
-/// Which it is.
+/// Identifies a resource.
 pub struct Resource {
     pub cluster: Cluster,
-    /// As kubectl calls its kind.
+    /// The kind's name for kubectl.
     pub kind: &'static str,
     pub name: &'static str,
 }
 
 impl Resource {
-    /// Makes one of the example in this file, but for what stands here, and waits until it serves.
+    /// Creates the resource from an example file with these spec fields overridden, and waits until it is Ready.
     pub fn of_example(self, file: &str, spec: Value) -> Result<Self> {
         let text = std::fs::read_to_string(path(file))?;
         let mut example: Value = serde_saphyr::from_str(&text)?;
@@ -46,7 +46,7 @@ impl Resource {
         self.cluster.get(&[self.kind, self.name])
     }
 
-    /// Waits until it is as specified.
+    /// Waits until it is Ready.
     pub fn wait_ready(&self) -> Result<()> {
         wait(&format!("{} {} is Ready", self.kind, self.name), || {
             let resource = self.resource()?;
@@ -63,7 +63,7 @@ impl Resource {
         Ok(urls.map(str::to_owned).collect())
     }
 
-    /// The endpoints, once so many members serve.
+    /// Waits until this many members serve, and returns their endpoints.
     pub fn served_by(&self, members: usize) -> Result<Vec<String>> {
         self.wait_ready()?;
         wait(&format!("{members} members serve"), || {
@@ -71,8 +71,7 @@ impl Resource {
         })
     }
 
-    /// A window in which the clients follow the resource to where its members are: pods move. Answers the longest time
-    /// without writes.
+    /// Measures a fault while the clients follow the endpoints, because pods move. Returns the longest time without writes.
     pub fn window(
         &self,
         load: &Load,
@@ -81,14 +80,14 @@ impl Resource {
     ) -> Result<Duration> {
         let follow = || {
             let endpoints = self.endpoints()?;
-            ensure!(!endpoints.is_empty(), "nobody serves");
+            ensure!(!endpoints.is_empty(), "no endpoints");
             load.set_endpoints(endpoints);
             Ok(())
         };
         meanwhile(follow, || load.window(fault, Expect::Service, inject))
     }
 
-    /// The labels of its objects: a resource of another kind may have its name.
+    /// The label selector of its objects. It includes the kind, because another kind may use the same name.
     pub fn selector(&self) -> String {
         let mut kinds = kinds().iter();
         let kind = kinds.find(|kind| kind.names().singular == self.kind);
@@ -96,12 +95,12 @@ impl Resource {
         format!("{APP}={app},{INSTANCE}={}", self.name)
     }
 
-    /// By the pod's name.
+    /// Its pods, by name.
     pub fn members(&self) -> Result<BTreeMap<String, Member>> {
         pods(&self.cluster, &self.selector())
     }
 
-    /// Deletes one of its pods, and waits for the next.
+    /// Deletes a pod, and waits for its replacement.
     pub fn replace(&self, pod: &str) -> Result<()> {
         let old = self.members()?[pod].uid.clone();
         self.cluster
@@ -130,7 +129,7 @@ impl Resource {
         self.cluster.kubectl(&delete).map(drop)
     }
 
-    /// Waits until no object of it is there.
+    /// Waits until all of its objects are deleted.
     pub fn wait_gone(&self) -> Result<()> {
         wait("nothing is left", || {
             let kinds = ["statefulsets", "pods", "services", "configmaps", "pvc"];

@@ -1,5 +1,6 @@
-//! The long tier, by name: `cargo test --profile fast --locked --workspace --test kubernetes -- --ignored --nocapture NAME`, as
-//! root, after `.ci/e2e` has built. Measurements stand in `figures` and `many`.
+//! The soak tier. Run a test as root, after `.ci/e2e` has built, with
+//! `cargo test --profile fast --locked --workspace --test kubernetes -- --ignored --nocapture NAME`.
+//! The benchmarks are in `failover_bench` and `many`.
 
 use anyhow::Result;
 use quorate_world::raft_cluster::canary::{BAD, GOOD, KillPoint, image};
@@ -18,7 +19,7 @@ use crate::tenants::{Tenant, nodes_are_cut_off_killed_and_drained};
 use crate::upgrades::{load_build, load_release, on_one_of_its_own};
 use crate::watched::{a_budget_that_burns_holds_upgrades_back, prometheus_has_an_operator};
 
-/// With all bad images, and three operators killed in each scenario.
+/// Uses all bad images, and kills three operators in each scenario.
 #[test]
 #[ignore = "the long tier"]
 fn a_raft_cluster_lives_through_what_a_cluster_does_to_it() -> Result<()> {
@@ -41,7 +42,7 @@ fn a_raft_cluster_lives_through_what_a_cluster_does_to_it() -> Result<()> {
     rights_are_the_least(&cluster, Tier::Soak)
 }
 
-/// It begins with older charts, which are upgraded to the next build while it serves.
+/// Starts with the older charts, and upgrades them to the next build under load.
 #[test]
 #[ignore = "the long tier"]
 fn charts_experiments_and_budgets_do_what_they_say() -> Result<()> {
@@ -68,7 +69,7 @@ fn charts_experiments_and_budgets_do_what_they_say() -> Result<()> {
     example.judge().map(drop)
 }
 
-/// Three runs, in each of which the operator is killed at another moment.
+/// Three runs, each of which kills the operator at a different point.
 #[test]
 #[ignore = "the long tier"]
 fn argo_rollouts_judges_each_build() -> Result<()> {
@@ -91,7 +92,7 @@ fn argo_rollouts_judges_each_build() -> Result<()> {
     Ok(())
 }
 
-/// Whichever of its requests is hit, and by whichever fault.
+/// Covers every request and both faults.
 #[test]
 #[ignore = "the long tier"]
 fn an_interrupted_operator_ends_in_the_same_state() -> Result<()> {

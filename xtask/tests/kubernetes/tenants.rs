@@ -1,4 +1,4 @@
-//! What lives on the cluster while it loses its nodes. Each fault is injected once, and all tenants bear it together.
+//! Node faults: a node is partitioned, killed and drained. Each fault is injected once, and affects all targets together.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,43 +11,42 @@ use crate::install::Tier;
 use crate::pods::Member;
 use crate::together::stage;
 
-/// What happens while clients are watched.
+/// Injects a fault while the clients are measured.
 pub type Inject<'a> = &'a mut dyn FnMut() -> Result<()>;
 
-/// One resource of a kind, with its clients on it.
+/// A workload, with its clients, that goes through the node faults.
 pub trait Tenant: Sync {
     /// kubectl in its namespace.
     fn cluster(&self) -> &Cluster;
 
-    /// By name.
+    /// Its pods, by name.
     fn pods(&self) -> Result<BTreeMap<String, Member>>;
 
-    /// What each pod is on its disk, by the pod's name: it comes back as the same.
+    /// The on-disk identity of each pod, by name. It must survive a restart.
     fn identities(&self) -> Result<BTreeMap<String, String>>;
 
-    /// The pod that it would miss most; none where all are alike.
+    /// The leader's pod, or `None` if all pods are alike.
     fn dearest(&self) -> Result<Option<String>>;
 
     fn wait_ready(&self) -> Result<()>;
 
-    /// What its clients see from the fault until they are served again, which is told and bounded. Answers the longest time
-    /// without writes.
+    /// Measures, prints and bounds what the clients see from the fault until recovery. Returns the longest time without writes.
     fn window(&self, fault: &str, inject: Inject<'_>) -> Result<Duration>;
 
-    /// What its containers run, where a budget protects them.
+    /// The member binary, if a disruption budget protects the pods.
     fn program(&self) -> Option<&'static str>;
 
-    /// Whether its dearest pod left in order, by what it logged until its end.
+    /// Whether the leader's log shows a graceful shutdown.
     fn left_in_order(&self, log: &str) -> bool;
 
-    /// The faults that are its own.
+    /// Injects the faults that are specific to this workload.
     fn suffer(&self, tier: Tier) -> Result<()>;
 
-    /// Judges what its clients saw, and deletes it.
+    /// Checks the clients' history, and deletes the workload.
     fn end(self: Box<Self>) -> Result<()>;
 }
 
-/// Those that are worked on, all with the same node.
+/// The targets of one node fault.
 pub type Tenants<'a> = &'a [&'a dyn Tenant];
 
 pub fn nodes_are_cut_off_killed_and_drained(tenants: Tenants<'_>) -> Result<()> {
@@ -62,7 +61,7 @@ pub fn nodes_are_cut_off_killed_and_drained(tenants: Tenants<'_>) -> Result<()> 
     })
 }
 
-/// A cable pulled: the containers run on.
+/// A network partition: the containers keep running.
 fn a_node_is_cut_off_and_healed(tenants: Tenants<'_>) -> Result<()> {
     let gone = Gone {
         fault: "a node cut off and healed",
@@ -74,7 +73,7 @@ fn a_node_is_cut_off_and_healed(tenants: Tenants<'_>) -> Result<()> {
     gone.happens(tenants).map(drop)
 }
 
-/// A power cut: other containers, in the same pods. Answers the longest time without writes.
+/// A power loss: the pods get new containers. Returns the longest time without writes.
 pub fn a_node_is_killed_and_restored(tenants: Tenants<'_>) -> Result<Duration> {
     let gone = Gone {
         fault: "a node killed and restored",
@@ -86,7 +85,7 @@ pub fn a_node_is_killed_and_restored(tenants: Tenants<'_>) -> Result<Duration> {
     gone.happens(tenants)
 }
 
-/// A fault of all tenants at once: in the window of each.
+/// Injects one fault inside the measurement windows of all targets.
 pub fn in_windows(tenants: Tenants<'_>, fault: &str, inject: Inject<'_>) -> Result<Duration> {
     let Some((first, rest)) = tenants.split_first() else {
         return inject().map(|()| Duration::ZERO);
@@ -99,13 +98,13 @@ pub fn in_windows(tenants: Tenants<'_>, fault: &str, inject: Inject<'_>) -> Resu
     Ok(without.max(of_rest))
 }
 
-/// The node that most would miss most.
+/// The node with the most leaders.
 pub fn dearest_node(tenants: Tenants<'_>) -> Result<String> {
     let mut votes = BTreeMap::<String, usize>::new();
     for tenant in tenants {
         if let Some(pod) = tenant.dearest()? {
             let pods = tenant.pods()?;
-            let node = &pods.get(&pod).context("a pod that is dear")?.node;
+            let node = &pods.get(&pod).context("the leader's pod")?.node;
             *votes.entry(node.clone()).or_default() += 1;
         }
     }
@@ -113,11 +112,11 @@ pub fn dearest_node(tenants: Tenants<'_>) -> Result<String> {
     Ok(most.context("all nodes are alike")?.0)
 }
 
-/// A node that goes, and comes back as it was.
+/// A node outage and its repair.
 struct Gone {
     fault: &'static str,
     harm: &'static str,
-    /// What `cluster status` says meanwhile.
+    /// What `cluster status` prints during the fault.
     shows: &'static str,
     mend: &'static str,
     keeps_containers: bool,
@@ -139,7 +138,7 @@ impl Gone {
         })?;
         for (tenant, before) in tenants.iter().zip(&before) {
             tenant.wait_ready()?;
-            wait("containers are those that they should be", || {
+            wait("exactly the expected containers were replaced", || {
                 let now = tenant.pods()?;
                 ensure!(
                     self.is_as_it_should_be(&node, before, &now),
@@ -151,7 +150,7 @@ impl Gone {
         Ok(without)
     }
 
-    /// Another container on this node alone, and none where it ran on.
+    /// Whether the pods are the same, and containers were replaced only on a killed node.
     fn is_as_it_should_be(
         &self,
         node: &str,

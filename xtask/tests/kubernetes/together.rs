@@ -1,4 +1,4 @@
-//! Scenarios, one after another or side by side, and how long each takes.
+//! Runs scenarios in sequence or in parallel, and prints how long each takes.
 
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ pub fn stage<T>(name: &str, run: impl FnOnce() -> Result<T>) -> Result<T> {
     done
 }
 
-/// Side by side, where each waits more than it works. All come to their end, also where one fails.
+/// Runs scenarios that mostly wait in parallel. All run to completion, even if one fails.
 pub fn together(scenarios: Vec<Scenario<'_>>) -> Result<()> {
     let done: Vec<Result<()>> = std::thread::scope(|scope| {
         let running: Vec<_> = scenarios
@@ -33,7 +33,7 @@ pub fn together(scenarios: Vec<Scenario<'_>>) -> Result<()> {
     done.into_iter().collect()
 }
 
-/// Follows pods twice a second while something is done. Where that fails, things stay as they were until the next time.
+/// Calls `follow` twice a second while `act` runs. Its errors are ignored until the next call.
 pub fn meanwhile<T>(follow: impl Fn() -> Result<()> + Send, act: impl FnOnce() -> T) -> T {
     std::thread::scope(|scope| {
         let (_lasts, over) = mpsc::channel::<()>();

@@ -1,6 +1,6 @@
-//! Scripted traces of the pure StatefulSet model, replayed on the real controller: after each step both are the same.
+//! Replays scripted traces on the pure StatefulSet model and on the real controller. After each step both must agree.
 //!
-//! The pods are of no scheduler: nobody but this test says whether they run.
+//! No scheduler handles the pods, so only this test sets their status.
 
 use std::time::{Duration, Instant};
 
@@ -19,7 +19,7 @@ use crate::cluster::Cluster;
 use crate::objects::config;
 
 const NAMESPACE: &str = "traces";
-/// How long both may take to be the same, and then stay so.
+/// How long the two may take to converge, and how long they must then stay equal.
 const DEADLINE: Duration = Duration::from_secs(60);
 const STAYS: Duration = Duration::from_secs(1);
 
@@ -58,7 +58,7 @@ async fn replay(client: &Client, name: &str, trace: &Trace) -> Result<()> {
     let sets: Api<StatefulSet> = real.api();
     let set = plain(name, NAMESPACE);
     let mut model = Replay::of(sets.create(&PostParams::default(), &set).await?);
-    real.comes_to(&model, None, "it was made").await?;
+    real.comes_to(&model, None, "after creation").await?;
     for step in &trace.steps {
         model.take(step);
         let before = real.objects().await?;
@@ -75,7 +75,7 @@ async fn replay(client: &Client, name: &str, trace: &Trace) -> Result<()> {
     Ok(())
 }
 
-/// The set on the API server.
+/// The StatefulSet on the API server.
 struct Real {
     client: Client,
     name: String,
@@ -159,7 +159,7 @@ impl Real {
             .patch_status(pod, &PatchParams::default(), &Patch::Merge(patch))
             .await;
         match said {
-            // It went, or another came, meanwhile.
+            // The pod was deleted or replaced in the meantime.
             Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {
                 Ok(())
             }
@@ -167,7 +167,7 @@ impl Real {
         }
     }
 
-    /// Waits until the real objects are as the model has them, and stay so.
+    /// Waits until the real objects match the model, and keep matching.
     async fn comes_to(&self, model: &Replay, before: Option<&Objects>, when: &str) -> Result<()> {
         let (begun, expected) = (Instant::now(), model.view());
         let mut same_since = None;

@@ -1,4 +1,4 @@
-//! Other images than the one that runs: another build, three that are broken, and one that does not exist.
+//! Upgrade scenarios: a second build, three broken images, and a missing image.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,17 +18,17 @@ use crate::install::{Tier, deleted_with_its_data};
 
 const NEXT: &str = "quorate.local/quorate:next";
 
-/// What is upgraded to and comes to nothing.
+/// An image whose upgrade must fail.
 struct Bad {
     image: &'static str,
-    /// What the image tells its build to do wrong; none where there is no image.
+    /// The fault that the image's build simulates. `None` if the image does not exist.
     fault: Option<&'static str>,
     version: Option<&'static str>,
-    /// In the words of the status.
+    /// A fragment of the expected status message.
     why: &'static str,
 }
 
-/// The first two are found at once, the others after as long as a new pod may take.
+/// The first two are detected at once, and the others after the startup timeout of a new pod.
 const BAD: [Bad; 4] = [
     Bad {
         image: "quorate.local/missing:1",
@@ -56,7 +56,7 @@ const BAD: [Bad; 4] = [
     },
 ];
 
-/// Every pod that there was since it began, told by a watch: a look in the end would miss one that came and went.
+/// Records every pod with a watch. A final list would miss pods that were created and deleted.
 struct Watch {
     child: Child,
     seen: PathBuf,
@@ -88,13 +88,13 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        // It has ended by itself when this fails.
+        // This fails only if it has already exited.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// On a resource of its own, so that others can be worked on meanwhile.
+/// Uses its own resource, so that other scenarios can run in parallel.
 pub fn images_are_replaced(cluster: &Cluster, tier: Tier) -> Result<()> {
     load_build(canary::GOOD)?;
     on_one_of_its_own(cluster, |rolled, load| {
@@ -104,7 +104,7 @@ pub fn images_are_replaced(cluster: &Cluster, tier: Tier) -> Result<()> {
     })
 }
 
-/// Does something to a new resource that has clients; then they are judged, and it goes.
+/// Runs `act` on a new resource under load, then checks the clients' history and deletes the resource.
 pub fn on_one_of_its_own(
     cluster: &Cluster,
     act: impl FnOnce(&Demo, &Load) -> Result<()>,
@@ -144,7 +144,7 @@ fn bad_images_stop_at_one(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
         .try_for_each(|bad| a_bad_image_stops_at_one(demo, load, bad, tier))
 }
 
-/// It stops at one member, which comes back when the image is taken back.
+/// The upgrade stops at one member, which recovers when the image is reverted.
 fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> Result<()> {
     if let Some(fault) = bad.fault {
         load_image(bad.image, "broken", fault, &["--alone"])?;
@@ -175,7 +175,7 @@ fn a_bad_image_stops_at_one(demo: &Demo, load: &Load, bad: &Bad, tier: Tier) -> 
     Ok(())
 }
 
-/// While operators are killed, and nobody reverts them.
+/// The rollback is automatic, and survives operators being killed.
 fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
     let builds = match tier {
         Tier::Fast => 1,
@@ -189,18 +189,18 @@ fn builds_that_serve_badly_are_taken_back(demo: &Demo, load: &Load, tier: Tier) 
     })
 }
 
-/// The image of a build that `cargo xtask variants` makes. A whole one keeps a busy machine's cores for half a minute, and others
-/// from their deadlines.
+/// Loads an image with only one build from `cargo xtask variants`. A full image would occupy a busy machine for 30 s, and
+/// make other scenarios miss their deadlines.
 pub fn load_build(build: &str) -> Result<()> {
     load_image(&canary::image(build), build, build, &["--alone"])
 }
 
-/// The same with all other binaries beside it.
+/// Like [`load_build`], with all other binaries too.
 pub fn load_release(build: &str) -> Result<()> {
     load_image(&canary::image(build), build, build, &[])
 }
 
-/// An image with another build of the member.
+/// Loads an image with another build of the member.
 fn load_image(name: &str, variant: &str, fault: &str, more: &[&str]) -> Result<()> {
     let variants = Path::new(env!("CARGO_BIN_EXE_quorate-xtask")).with_file_name("variants");
     let binary = variants.join(variant).join("quorate-raft-cluster");

@@ -1,4 +1,4 @@
-//! Volumes that grow under a running group, or are lost.
+//! Scenarios: volumes are expanded under a running group, or lost.
 
 use std::collections::BTreeMap;
 
@@ -10,11 +10,11 @@ use crate::cluster::wait;
 use crate::demo::{Demo, kill_operators};
 use crate::install::Tier;
 
-/// The cluster's default.
+/// The cluster's default storage class.
 const CLASS: &str = "quorate";
 
-/// Where the class does not expand, the API server's own words are told. Where it does: claims first, then the
-/// StatefulSet, around pods that notice nothing; with whichever operator works killed.
+/// If the class does not allow expansion, the status shows the API server's error. Otherwise the claims grow, and then the
+/// StatefulSet is recreated without restarting pods. The leading operator is killed meanwhile.
 pub fn volumes_grow(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
     let before = demo.members()?;
     let first = before.keys().next().context("a member")?.clone();
@@ -30,7 +30,7 @@ pub fn volumes_grow(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
         ensure!(table.contains("RequestDenied"), "{table}");
         expand(demo, true)?;
         kill_operators(demo, tier.kills())?;
-        wait("the StatefulSet was made anew at the size", || {
+        wait("the StatefulSet is recreated with the new size", || {
             let now = demo.cluster.get(&["statefulset", &demo.set()])?;
             let template = &now["spec"]["volumeClaimTemplates"][0]["spec"];
             ensure!(
@@ -60,14 +60,14 @@ pub fn volumes_grow(demo: &Demo, load: &Load, tier: Tier) -> Result<()> {
     })
 }
 
-/// Says whether volumes of the default class can grow.
+/// Sets whether the default class allows volume expansion.
 fn expand(demo: &Demo, allows: bool) -> Result<()> {
     let patch = json!({ "allowVolumeExpansion": allows }).to_string();
     let patched = ["patch", "storageclass", CLASS, "--type=merge", "-p", &patch];
     demo.cluster.kubectl(&patched).map(drop)
 }
 
-/// How large the claims' volumes are.
+/// The capacity of each claim.
 fn sizes(demo: &Demo) -> Result<BTreeMap<String, String>> {
     let claims = demo.cluster.get(&["pvc", "-l", &demo.selector()])?;
     let claims = claims["items"].as_array().context("items")?.iter();
@@ -82,7 +82,7 @@ fn sizes(demo: &Demo) -> Result<BTreeMap<String, String>> {
         .collect())
 }
 
-/// The claim and its volume are gone: the member comes back as another one.
+/// Deletes a claim and its volume. The member returns with a new identity.
 pub fn a_volume_is_lost_while_operators_are_killed(
     demo: &Demo,
     load: &Load,

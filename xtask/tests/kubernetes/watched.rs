@@ -1,4 +1,5 @@
-//! The rules that the operator applies, in a real Prometheus: somebody is told of a real fault, and that it is over.
+//! Runs the operator's rules in a real Prometheus: an alert fires on a real fault and resolves, and a burning error budget
+//! blocks upgrades.
 
 use anyhow::{Context, Result, ensure};
 use quorate_world::{Load, Prometheus, query_prometheus, signal};
@@ -11,16 +12,16 @@ use crate::install::{PROMETHEUS, path};
 use crate::pods::{pods, process};
 use crate::together::meanwhile;
 
-/// Members' health listener, which tells their metrics too.
+/// The members' health port, which also serves metrics.
 const HEALTH: u16 = 7073;
 
 const OPERATORS: &str = "app.kubernetes.io/name=quorate-operator";
 
-/// Where the Prometheus operator's definitions come from.
+/// The source of the Prometheus operator's CRDs.
 const MODULE: &str = "github.com/prometheus-operator/prometheus-operator@v0.85.0";
 const DEFINITIONS: &str = "example/prometheus-operator-crd/monitoring.coreos.com_";
 
-/// Two of three members stop, and no leader is left.
+/// Pauses two of three members, so that there is no leader.
 pub fn a_page_is_told_and_ends(demo: &Demo) -> Result<()> {
     let rules = wait("the operator has applied rules", || {
         let map = demo
@@ -39,8 +40,8 @@ fn nobody_leads(demo: &Demo, prometheus: &Prometheus) -> Result<()> {
         let series = found["result"].as_array().map_or(0, Vec::len);
         Ok((series == 3).then_some(()))
     })?;
-    // Where its first look took seconds, Prometheus has missed the members: minutes are seconds here.
-    wait("nothing is wrong, and nobody is told", || {
+    // A slow first scrape looks like missing members, because minutes are scaled to seconds here.
+    wait("no alert fires", || {
         let told = prometheus.pages()?;
         ensure!(told.is_empty(), "{told:?}");
         Ok(Some(()))
@@ -56,20 +57,20 @@ fn nobody_leads(demo: &Demo, prometheus: &Prometheus) -> Result<()> {
         signal(*pid, Signal::STOP)?;
     }
     let page = "QuorateNoLeader".to_owned();
-    let told = wait("somebody is told that there is no leader", || {
+    let told = wait("QuorateNoLeader fires", || {
         Ok(prometheus.pages()?.contains(&page).then_some(()))
     });
     for pid in stopped {
         signal(pid, Signal::CONT)?;
     }
     told?;
-    wait("it is over", || {
+    wait("the alert resolves", || {
         Ok(prometheus.pages()?.is_empty().then_some(()))
     })?;
     demo.wait_ready()
 }
 
-/// The Prometheus operator is installed while ours works.
+/// Installs the Prometheus operator's CRDs, possibly while our operator is running.
 pub fn prometheus_has_an_operator(cluster: &Cluster) -> Result<()> {
     let folder = module(MODULE)?;
     for kind in ["podmonitors", "prometheusrules"] {
@@ -79,7 +80,7 @@ pub fn prometheus_has_an_operator(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// It takes the rules as they are.
+/// Waits until the operator has created a PrometheusRule.
 pub fn prometheus_operator_has_the_rules(demo: &Demo) -> Result<()> {
     let name = format!("{}-rules", demo.set());
     wait("the operator has found the Prometheus operator", || {
@@ -90,8 +91,8 @@ pub fn prometheus_operator_has_the_rules(demo: &Demo) -> Result<()> {
     })
 }
 
-/// An objective that nobody can keep. The way back to the revision before is open; an upgrade and scheduled experiments wait, and
-/// say why, until somebody overrides that.
+/// Sets an SLO that cannot be met. A rollback to the previous revision is still allowed. Upgrades and scheduled experiments
+/// are blocked, with a reason, until the user overrides that.
 pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Result<()> {
     let logs = |filter: &str| demo.patch(&json!({ "logging": { "filter": filter } }));
     let earlier = demo.resource()?["spec"]["logging"].take();
@@ -101,13 +102,13 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
         demo.wait_ready()
     })?;
     under_its_rules(demo, |prometheus| {
-        wait("somebody is told that requests are slow", || {
+        wait("QuorateRequestsSlow fires", || {
             let is_told = prometheus.pages()?.contains(&"QuorateRequestsSlow".into());
             Ok(is_told.then_some(()))
         })?;
         let left = || Ok::<_, anyhow::Error>(demo.resource()?["status"]["budgetLeft"].take());
         let before = left()?;
-        wait("the operator has asked since", || {
+        wait("the operator has queried the budget again", || {
             Ok((left()? != before).then_some(()))
         })?;
         println!("{}", demo.cluster.kubectl(&["get", demo.kind])?);
@@ -138,7 +139,7 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
     })
 }
 
-/// What the Schedule asks before it kills. Its own pod cannot: there is no image of curl here.
+/// Runs the query that the Schedule runs before it kills. Its own pod cannot, because the cluster has no curl image.
 fn schedule_asks(demo: &Demo) -> Result<()> {
     let file = std::fs::read_to_string(path("chaos-mesh/raft-cluster/killed-every-hour.yaml"))?;
     let schedule: Value = serde_saphyr::from_str(&file)?;
@@ -150,7 +151,7 @@ fn schedule_asks(demo: &Demo) -> Result<()> {
     query_prometheus(PROMETHEUS, "query", &[("query", &query)]).map(drop)
 }
 
-/// Does something while a Prometheus follows the PrometheusRule that the operator has made.
+/// Runs `act` while a Prometheus evaluates the operator's PrometheusRule.
 pub fn under_its_rules<T>(demo: &Demo, act: impl FnOnce(&Prometheus) -> Result<T>) -> Result<T> {
     prometheus_operator_has_the_rules(demo)?;
     let name = format!("{}-rules", demo.set());
@@ -161,8 +162,8 @@ pub fn under_its_rules<T>(demo: &Demo, act: impl FnOnce(&Prometheus) -> Result<T
     beside(demo, rules, &operators.collect::<Vec<_>>(), act)
 }
 
-/// Does something while a Prometheus follows these rules, and the members to wherever they are: Debian's cannot ask Kubernetes for
-/// that. Their series get the labels that the chart's PodMonitor gives them.
+/// Runs `act` while a Prometheus evaluates these rules. The test updates its targets, because Debian's build has no
+/// Kubernetes service discovery. The series get the labels of the chart's PodMonitor.
 pub fn under_prometheus<T>(
     demo: &Demo,
     rules: Value,
@@ -171,7 +172,7 @@ pub fn under_prometheus<T>(
     beside(demo, rules, &[], act)
 }
 
-/// The same, with other targets beside the members.
+/// Like [`under_prometheus`], with additional scrape targets.
 fn beside<T>(
     demo: &Demo,
     rules: Value,

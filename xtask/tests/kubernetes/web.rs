@@ -1,4 +1,4 @@
-//! A StatefulSet that is none of ours: it shows what the cluster itself does, and bears the faults that all bear.
+//! A plain StatefulSet that tests the cluster itself, and goes through the same node faults as Quorate's resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, UdpSocket};
@@ -57,7 +57,7 @@ impl Tenant for Web {
         pods(&self.0, "app=web")
     }
 
-    /// Its containers keep nothing.
+    /// Its containers store nothing.
     fn identities(&self) -> Result<BTreeMap<String, String>> {
         Ok(BTreeMap::new())
     }
@@ -92,7 +92,7 @@ impl Tenant for Web {
         Ok(())
     }
 
-    /// Its volumes go with their claims.
+    /// Checks that its volumes are deleted with their claims.
     fn end(self: Box<Self>) -> Result<()> {
         let volumes = self.volumes()?;
         ensure!(volumes.len() == 3, "{volumes:?}");
@@ -142,7 +142,7 @@ fn objects() -> Value {
     ]})
 }
 
-/// Asks the cluster's DNS for the address of a name.
+/// Resolves a name with the cluster's DNS.
 fn resolve(name: &str) -> Result<Option<Ipv4Addr>> {
     let socket = UdpSocket::bind("0.0.0.0:0")?;
     socket.set_read_timeout(Some(Duration::from_secs(2)))?;
@@ -161,7 +161,7 @@ fn resolve(name: &str) -> Result<Option<Ipv4Addr>> {
     Ok((answer[7] == 1).then_some(address.into()))
 }
 
-/// Before anybody says that volumes of the class cannot.
+/// Must run before another scenario disables expansion for the class.
 fn a_volume_grows(cluster: &Cluster) -> Result<()> {
     let more = r#"{"spec":{"resources":{"requests":{"storage":"2Gi"}}}}"#;
     cluster.kubectl(&["patch", "pvc", "data-web-0", "-p", more])?;
@@ -176,7 +176,7 @@ fn the_audit_log_tells_who_wrote(cluster: &Cluster) -> Result<()> {
     let wrote = |line: &str| line.contains("statefulset-controller") && line.contains("\"create\"");
     ensure!(
         audit.lines().any(wrote),
-        "the audit log must tell who wrote"
+        "the audit log must record the writer"
     );
     Ok(())
 }

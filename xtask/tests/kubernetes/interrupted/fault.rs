@@ -1,4 +1,4 @@
-//! A layer of the operator's client that fails its n-th mutating request.
+//! A tower layer for the operator's client that fails its n-th mutating request.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -14,24 +14,24 @@ use kube::client::Body;
 use serde::{Deserialize, Serialize};
 use tower::{BoxError, Layer, Service};
 
-/// What becomes of the request.
+/// How the request fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Fault {
-    /// It is carried out, and the operator hears of an error.
+    /// The request is executed, but the operator gets an error.
     Unanswered,
-    /// It is not sent, since the operator's process ends before it.
+    /// The operator's process exits before sending it.
     Exit,
 }
 
-/// Which request is hit, and by whom it is made.
+/// Which request of which operator fails.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Plan {
     pub fault: Fault,
-    /// From 1; 0 for none.
+    /// The 1-based number of the request, or 0 for none.
     pub at: usize,
-    /// What the API server's audit log calls the operator.
+    /// The operator's user agent in the audit log.
     pub agent: String,
-    /// Each mutating request adds a line to this file before it is sent: it outlives the process.
+    /// Each mutating request appends a line to this file before it is sent, so the count survives the process.
     pub tally: PathBuf,
 }
 
@@ -47,14 +47,13 @@ impl Plan {
 fn tally(file: &Path) -> Result<usize> {
     match std::fs::read_to_string(file) {
         Ok(text) => Ok(text.lines().count()),
-        // Nothing was asked for yet.
+        // No request was made yet.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(0),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Every request that changes something counts but for those of the lease, which are made by the clock, and for events,
-/// which are for people: nothing is decided by them.
+/// Whether a request counts as mutating. Lease renewals run on a timer and events influence no decision, so neither counts.
 fn counts<B>(request: &Request<B>) -> bool {
     let path = request.uri().path();
     request.method() != Method::GET && !path.contains("/leases") && !path.contains("/events")

@@ -1,8 +1,7 @@
-//! An operator that is killed between any two of its mutating requests, or whose request fails: whatever is under way
-//! ends as if nothing had happened.
+//! Scenario: an operator that exits between any two mutating requests, or whose request fails, still reaches the same state.
 //!
-//! The API server and its controllers are real, the pods simulated. A life is a RaftCluster in a namespace of its own
-//! that is created, scaled out and in, upgraded and deleted, and in each of these the operator's n-th request is hit.
+//! The API server and its controllers are real, and the pods are simulated. A lifecycle creates a RaftCluster in its own
+//! namespace, scales it out and in, upgrades it and deletes it. In each operation the operator's n-th request fails.
 
 mod fault;
 mod operator;
@@ -34,18 +33,18 @@ use operator::{Operator, Start};
 use view::{View, difference, view};
 
 const NAME: &str = "demo";
-/// What the operators call themselves begins so.
+/// The prefix of the operators' user agents.
 const AGENT: &str = "interrupted";
-/// Lives that are lived at the same time.
+/// The number of concurrent lifecycles.
 const LANES: usize = 6;
-/// Against hangs; the longest operation takes a fraction of it.
+/// Guards against hangs. The longest operation takes a fraction of it.
 const DEADLINE: Duration = Duration::from_secs(180);
-/// So long nothing is written once nothing is under way: a StatefulSet's controller counts pods two seconds after they are
-/// ready, and nothing waits longer.
+/// How long there must be no writes for a state to count as settled. The StatefulSet controller counts pods 2 s after they
+/// are ready, and nothing waits longer.
 const QUIET: Duration = Duration::from_secs(3);
-/// So many end in one operation at most: the one that is to, and those that a busy machine keeps from their lease.
+/// The most operators per operation: the one that must exit, and those that lose their lease on a busy machine.
 const OPERATORS: usize = 4;
-/// No operation takes so many requests.
+/// No operation needs this many requests.
 const MOST: usize = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,22 +64,22 @@ const OPERATIONS: [Operation; 5] = [
     Operation::Deletion,
 ];
 
-/// What each operation has come to where nothing was hit.
+/// The state after each operation in the undisturbed lifecycle.
 type Expected = BTreeMap<Operation, View>;
 
 /// The first n that an operation did not reach.
 type Reached = Arc<Mutex<BTreeMap<Operation, usize>>>;
 
-/// Which request is hit in each operation of a life, and what becomes of it: none in the undisturbed one.
+/// The fault and the request number for each operation of a lifecycle. `None` for the undisturbed one.
 type Hit = Option<(Fault, usize)>;
 
-/// The lives of one series, each of which hits a later request than the one before.
+/// A series of lifecycles, each of which fails a later request than the one before.
 struct Series {
     name: String,
     hits: Box<dyn Fn(usize) -> (Fault, usize) + Send>,
 }
 
-/// Every sixth request, from one that is drawn, by the one fault and the other in turn.
+/// Fails every sixth request from a random start, alternating between the two faults.
 pub fn requests_that_are_drawn_are_hit(cluster: &Cluster) -> Result<()> {
     let (first, fault) = (fastrand::usize(1..=6), fastrand::usize(0..2));
     let drawn = Series {
@@ -93,7 +92,7 @@ pub fn requests_that_are_drawn_are_hit(cluster: &Cluster) -> Result<()> {
     hit(cluster, vec![drawn])
 }
 
-/// Every request, by both faults.
+/// Fails every request, with each fault.
 pub fn every_request_is_hit(cluster: &Cluster) -> Result<()> {
     let by = |fault: Fault| Series {
         name: format!("{fault:?}"),
@@ -124,7 +123,7 @@ fn hit(cluster: &Cluster, series: Vec<Series>) -> Result<()> {
     Ok(())
 }
 
-/// How many mutating requests each operator sent, by its name in the audit log.
+/// Runs all series. Returns how many mutating requests each operator sent, by user agent.
 async fn all(
     cluster: &Cluster,
     folder: &Path,
@@ -140,7 +139,7 @@ async fn all(
         counted: Mutex::default(),
         expected: Mutex::default(),
     });
-    // The others compare what they come to with what this one came to a little before.
+    // The other lifecycles compare their states with those that this one reached slightly earlier.
     let (undisturbed, reached) = (Life::begin(&world, None).await?, Reached::default());
     let others = async {
         for series in &series {
@@ -154,7 +153,7 @@ async fn all(
     Ok(std::mem::take(&mut world.counted.lock().unwrap()))
 }
 
-/// Whoever comes next finds nothing to work on.
+/// Waits until no simulated pod is left for the next scenario.
 async fn no_pod_is_left(client: &Client) -> Result<()> {
     let pods: Api<Pod> = Api::all(client.clone());
     let simulated = ListParams::default().fields(&format!("spec.schedulerName={SCHEDULER}"));
@@ -166,7 +165,7 @@ async fn no_pod_is_left(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// One life after another, and some at a time, until one has not reached its request in any operation.
+/// Runs lifecycles, several at a time, until the failing request is beyond the end of every operation.
 async fn live_all(world: &Arc<World>, series: &Series) -> Result<()> {
     let (begun, reached) = (Instant::now(), Reached::default());
     let mut lives = JoinSet::new();
@@ -203,7 +202,7 @@ async fn live_all(world: &Arc<World>, series: &Series) -> Result<()> {
     Ok(())
 }
 
-/// The operations from this one on whose N is not known yet.
+/// The operations from this one on whose request count is not known yet.
 fn still_open(reached: &Reached, from: Operation) -> Vec<Operation> {
     let reached = reached.lock().unwrap();
     let rest = OPERATIONS
@@ -227,7 +226,7 @@ struct World {
     expected: Mutex<Expected>,
 }
 
-/// One RaftCluster, from its creation to its end.
+/// One RaftCluster, from its creation to its deletion.
 struct Life {
     world: Arc<World>,
     namespace: String,
@@ -255,7 +254,7 @@ impl Life {
         })
     }
 
-    /// Lives until there is nothing left to learn.
+    /// Runs the operations, until none of the remaining ones can reach the failing request.
     async fn live(&self, reached: &Reached) -> Result<()> {
         for operation in OPERATIONS {
             if self.hit.is_some() && still_open(reached, operation).is_empty() {
@@ -276,7 +275,7 @@ impl Life {
         Ok(())
     }
 
-    /// Deletes what there is, without an operator.
+    /// Deletes the resource, without an operator.
     async fn leave(&self) -> Result<()> {
         match self.resources.delete(NAME, &DeleteParams::default()).await {
             Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
@@ -284,7 +283,7 @@ impl Life {
         }
     }
 
-    /// How many mutating requests the operation took.
+    /// Runs one operation, and returns how many mutating requests it took.
     async fn carry_out(&self, operation: Operation) -> Result<usize> {
         let at = self.hit.map_or(0, |(_, at)| at);
         let (mut operator, plan) = self.start(operation, at, 0).await?;
@@ -294,7 +293,7 @@ impl Life {
         loop {
             if operator.has_ended().await? {
                 ensure!(plans.len() < OPERATORS, "operators end again and again");
-                // One that ended before its time is followed by one that is hit in its place.
+                // If an operator exited before its planned fault, the next one inherits the fault.
                 let left = at.saturating_sub(made(&plans)?);
                 let (next, plan) = self.start(operation, left, plans.len()).await?;
                 operator = next;
@@ -309,14 +308,14 @@ impl Life {
                 }
                 let found = view(&self.world.client, &self.namespace).await?;
                 let expected = self.world.expected.lock().unwrap();
-                // The undisturbed life may be behind.
+                // The undisturbed lifecycle may not have got this far yet.
                 let expected = expected.get(&operation);
                 if expected == Some(&found) {
                     break;
                 }
                 ensure!(
                     begun.elapsed() < DEADLINE,
-                    "it ended otherwise:\n{}",
+                    "the final state differs:\n{}",
                     expected.map_or_else(String::new, |expected| difference(expected, &found))
                 );
             }
@@ -332,7 +331,7 @@ impl Life {
         Ok(made)
     }
 
-    /// What there is once nothing is written any more.
+    /// The state once there are no more writes.
     async fn settled(&self) -> Result<View> {
         let mut writes = Writes::begin(&self.world.audit_log, &self.namespace)?;
         let mut quiet_since = Instant::now();
@@ -345,7 +344,7 @@ impl Life {
         view(&self.world.client, &self.namespace).await
     }
 
-    /// Starts an operator that need not wait for the lease of the one before.
+    /// Starts an operator, after releasing the previous one's lease.
     async fn start(
         &self,
         operation: Operation,
@@ -398,7 +397,7 @@ impl Life {
             }
             Operation::Deletion => {
                 let params = DeleteParams {
-                    // It stays until everything that it owns has gone: the operator sees it go.
+                    // The resource stays until its dependents are gone, so the operator sees it terminating.
                     propagation_policy: Some(PropagationPolicy::Foreground),
                     ..DeleteParams::default()
                 };
@@ -416,7 +415,7 @@ impl Life {
         Ok(())
     }
 
-    /// Whether the resource says so, or is gone.
+    /// Whether the resource is Ready or, after a deletion, gone.
     async fn is_over(&self, operation: Operation) -> Result<bool> {
         let Some(resource) = self.resources.get_opt(NAME).await? else {
             return Ok(operation == Operation::Deletion);

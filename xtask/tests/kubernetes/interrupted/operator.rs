@@ -1,4 +1,4 @@
-//! The operator under test: in this process, or in one of its own that may end at any request.
+//! The operator under test: a task in this process, or a child process that may exit at any request.
 
 use std::io::Read;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use super::fault::{Fault, Faults, Plan};
 use crate::objects::config;
 
-/// How a process of its own is told what to do.
+/// The variable that passes its settings to the child process.
 const TOLD: &str = "QUORATE_INTERRUPTED";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct Start {
     pub plan: Plan,
 }
 
-/// Ended when it is dropped.
+/// A running operator, stopped on drop.
 pub enum Operator {
     Here(JoinHandle<Result<()>>),
     Apart(Box<Child>),
@@ -41,7 +41,7 @@ impl Drop for Operator {
 
 impl Operator {
     pub fn start(start: &Start) -> Result<Self> {
-        // One that no request ends need not be apart.
+        // A child process is needed only if a fault exits it.
         if start.plan.fault != Fault::Exit || start.plan.at == 0 {
             let start = start.clone();
             return Ok(Self::Here(tokio::spawn(async move { work(&start).await })));
@@ -50,7 +50,7 @@ impl Operator {
         let child = Command::new(std::env::current_exe()?)
             .args(["--exact", test, "--ignored", "--nocapture"])
             .env(TOLD, serde_json::to_string(start)?)
-            // It ends when its input does.
+            // The child exits when its standard input closes.
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .kill_on_drop(true)
@@ -58,7 +58,7 @@ impl Operator {
         Ok(Self::Apart(Box::new(child)))
     }
 
-    /// Whether it has ended: as planned, or since it could not renew its lease in time.
+    /// Whether it has exited: as planned, or because it could not renew its lease in time.
     pub async fn has_ended(&mut self) -> Result<bool> {
         match self {
             Self::Here(task) if task.is_finished() => {
@@ -78,12 +78,12 @@ impl Operator {
         }
     }
 
-    /// Ends it, so that it sends nothing any more.
+    /// Stops it, so that it sends no more requests.
     pub async fn end(mut self) -> Result<()> {
         match &mut self {
             Self::Here(task) => {
                 task.abort();
-                // It was told to end.
+                // The error is the cancellation.
                 let _ = task.await;
             }
             Self::Apart(child) => child.kill().await?,

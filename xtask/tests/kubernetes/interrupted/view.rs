@@ -1,4 +1,4 @@
-//! What a namespace holds of the operator's making, without what differs between two runs of the same.
+//! A normalized snapshot of the operator's objects in a namespace, without the fields that differ between equivalent runs.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ const KINDS: [(&str, &str, &str); 8] = [
     ("", "v1", "PersistentVolumeClaim"),
 ];
 
-/// Times, versions, random names and addresses; who leads is as random. Which fields are whose differs harmlessly: the
-/// apply that an object's creation is made into has its defaults too, until the next.
+/// Ignored fields: times, versions, random names, addresses and the leader. Field ownership differs harmlessly, because the
+/// apply entry that a create is converted to also owns the defaults until the next apply.
 const PASSING: [&str; 23] = [
     "fieldsV1",
     "uid",
@@ -46,7 +46,7 @@ const PASSING: [&str; 23] = [
     "client",
 ];
 
-/// By kind and name.
+/// Objects by kind and name.
 pub type View = BTreeMap<String, Value>;
 
 pub async fn view(client: &Client, namespace: &str) -> Result<View> {
@@ -93,7 +93,7 @@ fn normal(value: Value, namespace: &str) -> Value {
     }
 }
 
-/// Managed fields stand in the order of their times.
+/// Sorts managed fields, which are ordered by time.
 fn sorted(value: Value) -> Value {
     let Value::Array(mut items) = value else {
         return value;
@@ -102,7 +102,7 @@ fn sorted(value: Value) -> Value {
     Value::Array(items)
 }
 
-/// Without the namespace's name, UIDs, digests and identities: hexadecimal digits in a row, or with dashes between.
+/// Masks the namespace, UIDs, digests and identities: runs of hexadecimal digits and dashes.
 fn plain(text: &str, namespace: &str) -> String {
     let text = text.replace(namespace, "NAMESPACE");
     let mut words = String::new();
@@ -119,7 +119,7 @@ fn plain(text: &str, namespace: &str) -> String {
     words
 }
 
-/// How two differ, object by object.
+/// A unified diff of each object that differs.
 pub fn difference(expected: &View, found: &View) -> String {
     let mut names: Vec<_> = expected.keys().chain(found.keys()).collect();
     names.sort();

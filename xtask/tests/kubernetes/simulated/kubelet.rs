@@ -1,6 +1,5 @@
-//! The kubelet of every node: it takes the pods, gives them an address each and volumes, starts and ends their members,
-//! and tells what a kubelet tells. It is the scheduler and the provisioner too, since both would cost more than they
-//! show.
+//! A fake kubelet for all simulated nodes. It gives pods addresses and volumes, starts and stops their fake members, and
+//! reports pod status. It is also the scheduler and the provisioner, because the real ones would add cost and no coverage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -27,23 +26,23 @@ use super::members::{Member, Members};
 use super::server::serve;
 
 const OURS: &str = "app.kubernetes.io/managed-by=quorate";
-/// Who places a pod that is to be simulated, and whose volume it has: nobody else knows either name.
+/// The scheduler name and storage class of simulated pods. No other controller handles either.
 pub const SCHEDULER: &str = "simulated";
 pub const CLASS: &str = "simulated";
-/// Nobody else places pods on them.
+/// These nodes are unschedulable, so no other pods land on them.
 const NODES: [&str; 3] = ["simulated1", "simulated2", "simulated3"];
 const TICK: Duration = Duration::from_millis(100);
-/// Well within the time after which a node is given up.
+/// Well within the node grace period.
 const HEARTBEAT: Duration = Duration::from_secs(2);
 
-/// Works while it is kept.
+/// Runs until it is dropped.
 pub struct Kubelet {
     client: Client,
     tasks: JoinSet<()>,
 }
 
 impl Kubelet {
-    /// With nodes of its own.
+    /// Registers the simulated nodes, and starts the kubelet.
     pub async fn start(client: &Client) -> Result<Self> {
         let nodes: Api<Node> = Api::all(client.clone());
         for node in NODES {
@@ -64,7 +63,7 @@ impl Kubelet {
         tasks.spawn(async move {
             loop {
                 for node in NODES {
-                    // The next one makes good for a beat that is lost.
+                    // The next heartbeat makes up for a lost one.
                     let _ = beat(&beating, node).await;
                 }
                 tokio::time::sleep(HEARTBEAT).await;
@@ -75,7 +74,7 @@ impl Kubelet {
         Ok(Self { client, tasks })
     }
 
-    /// Takes the nodes away, when no pod is left on them.
+    /// Stops, and deletes the nodes. No pod may be left on them.
     pub async fn end(mut self) -> Result<()> {
         self.tasks.shutdown().await;
         let nodes: Api<Node> = Api::all(self.client.clone());
@@ -86,7 +85,7 @@ impl Kubelet {
     }
 }
 
-/// A cache of all objects that the operator made, kept by one of the tasks.
+/// A reflector store of the operator's objects, updated by one of the tasks.
 fn cached<K>(client: &Client, tasks: &mut JoinSet<()>) -> Store<K>
 where
     K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
@@ -132,7 +131,7 @@ struct Work {
     members: Arc<Mutex<Members>>,
     /// By the pod's UID.
     running: Mutex<BTreeMap<String, Running>>,
-    /// How many were given out: none is used twice.
+    /// The next address to assign. None is reused.
     addresses: AtomicU16,
 }
 
@@ -150,7 +149,7 @@ impl Work {
                 if looked_at.insert(uid.clone()) {
                     let work = Arc::clone(&self);
                     looks.spawn(async move {
-                        // What failed, mostly on a pod that went, is tried again at the next tick.
+                        // A failure, usually on a deleted pod, is retried at the next tick.
                         let _ = work.look(&pod, &uid).await;
                         uid
                     });
@@ -164,7 +163,7 @@ impl Work {
         }
     }
 
-    /// The next thing that a pod needs.
+    /// Takes the next step for a pod.
     async fn look(&self, pod: &Pod, uid: &str) -> Result<()> {
         let namespace = pod.metadata.namespace.as_deref().context("a namespace")?;
         let name = pod.metadata.name.as_deref().context("a name")?;
@@ -226,7 +225,7 @@ impl Work {
         Ok(Some(address))
     }
 
-    /// A volume for this claim alone.
+    /// Creates a volume for this claim.
     async fn provision(&self, claim: &PersistentVolumeClaim) -> Result<()> {
         let metadata = &claim.metadata;
         let name = format!("pvc-{}", metadata.uid.as_deref().context("a UID")?);
@@ -252,7 +251,7 @@ impl Work {
         }
     }
 
-    /// Ends the member, and then says that the pod is gone.
+    /// Stops the member, and then deletes the pod.
     async fn end(&self, pods: &Api<Pod>, name: &str, uid: &str) -> Result<()> {
         let ended = self.running.lock().unwrap().remove(uid);
         if let Some(ended) = ended {

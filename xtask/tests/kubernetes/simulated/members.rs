@@ -1,4 +1,4 @@
-//! The members of all clusters: which run, on which disk, and what each says.
+//! The fake members of all simulated clusters: which are running, on which disk, and their status.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,16 @@ use quorate_plan::{APP, AnyKind, INSTANCE, OWNER_UID};
 use quorate_wire::{ConfigurationStatus, GroupRequest, MemberStatus};
 use serde_json::Value;
 
-/// What is asked rightly is done within so many steps of the group, which it takes at once.
+/// The group completes a valid request within this many steps, which it takes at once.
 const STEPS: usize = 8;
 
-/// What a member is started as.
+/// A member's startup parameters.
 #[derive(Clone)]
 pub struct Member {
     pub name: String,
     namespace: String,
     kind: &'static dyn AnyKind,
-    /// Its name and its UID.
+    /// The name and UID of its resource.
     resource: String,
     cluster: String,
     /// The UID of its claim.
@@ -28,7 +28,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// None before the pod and its claim have all that it takes.
+    /// `None` until the pod and its claim have all required fields.
     pub fn of(pod: &Pod, claim: &PersistentVolumeClaim) -> Option<Self> {
         let labels = pod.metadata.labels.as_ref()?;
         let version = labels.get("app.kubernetes.io/version");
@@ -45,7 +45,7 @@ impl Member {
     }
 }
 
-/// By the UID of their resource.
+/// The members of each resource, by its UID.
 #[derive(Debug)]
 pub struct Members {
     clusters: BTreeMap<String, testing::Members>,
@@ -89,7 +89,7 @@ impl Members {
         }
     }
 
-    /// Time goes on for every group.
+    /// Advances every group by one step.
     pub fn step(&mut self) {
         for cluster in self.clusters.values_mut() {
             cluster.step(&mut self.rng).unwrap();
@@ -105,7 +105,7 @@ impl Members {
         self.clusters.get(&member.cluster)?.document(&member.name)
     }
 
-    /// Whether the kind has this request of its own.
+    /// Handles a kind-specific admin request. Returns whether the kind knows the path.
     pub fn tell(&mut self, member: &Member, path: &str, body: &Value) -> bool {
         let cluster = self.clusters.get_mut(&member.cluster);
         cluster.is_some_and(|cluster| cluster.tell(path, body))

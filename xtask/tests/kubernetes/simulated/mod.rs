@@ -1,5 +1,5 @@
-//! Nodes and pods that take next to nothing: a kubelet that says of every pod what a kubelet would say, and the hand-made
-//! members of the simulator, which serve their documents and are bootstrapped, added, promoted and removed.
+//! Cheap simulated nodes and pods: a fake kubelet, and the simulator's fake members. These serve their status, and can be
+//! bootstrapped, added, promoted and removed.
 
 mod kubelet;
 mod members;

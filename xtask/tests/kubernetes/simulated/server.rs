@@ -1,4 +1,4 @@
-//! A member's health and admin listeners, at its pod's address.
+//! The health and admin listeners of a fake member, at its pod's address.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ use super::members::{Member, Members};
 
 const PORTS: [u16; 2] = [7072, 7073];
 
-/// Serves until the set is dropped, and with it every connection.
+/// Serves until the returned set is dropped, which also closes every connection.
 pub async fn serve(
     member: &Member,
     members: &Arc<Mutex<Members>>,
@@ -87,7 +87,7 @@ async fn answer(
     }
 }
 
-/// What follows `/admin/`, and the body.
+/// The path after `/admin/`, and the body.
 async fn read(request: Request<Incoming>) -> Result<(String, Value)> {
     let path = request.uri().path().trim_start_matches("/admin/");
     let path = path.to_owned();
