@@ -1,4 +1,4 @@
-//! Alerts of every kind: each is told when it is due and not before, as promtool finds, and each has a runbook.
+//! Tests of all alerts: promtool checks when each fires, and each must have a runbook.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::generate::slo;
 use crate::tool;
 
-/// What a runbook answers, in this order.
+/// The sections of a runbook, in order.
 const SECTIONS: [&str; 5] = [
     "## Meaning",
     "## Impact",
@@ -19,7 +19,7 @@ const SECTIONS: [&str; 5] = [
     "## Experiment",
 ];
 
-/// What is promised by the example of each kind, and by resources that ask for more; and what the operator tells of itself.
+/// The SLOs of each kind's example, of resources with more features enabled, and of the operator.
 fn promises() -> BTreeMap<String, Slo> {
     let root = crate::root().unwrap();
     let mut promises = BTreeMap::new();
@@ -58,7 +58,7 @@ fn promtool_sees_each_alert_when_it_is_due_and_only_then() {
     let mut seen = BTreeSet::new();
     for (name, slo) in promises() {
         let alerts: BTreeSet<_> = alerts(&slo).iter().map(|alert| alert.alert).collect();
-        // Trials take seconds, and other numbers are no other alerts.
+        // Rule tests take seconds, and different thresholds produce the same alerts.
         if seen.insert(alerts) {
             let files = slo::files(&slo, &name, "A test").unwrap();
             let [own, test] = files.map(|(file, text)| write(&file, &text));
@@ -76,7 +76,7 @@ fn promtool_sees_each_alert_when_it_is_due_and_only_then() {
     promtool(&["test", "rules"], &tests);
 }
 
-/// What a dashboard and the operator ask for, as rules: promtool reads queries nowhere else.
+/// The queries of a dashboard and of the operator, wrapped as rules so that promtool can parse them.
 fn panels(dashboard: &Dashboard) -> String {
     let dashboard = serde_json::to_value(dashboard).unwrap();
     let panels = dashboard["panels"].as_array().unwrap().iter();
@@ -134,7 +134,7 @@ fn promtool(command: &[&str], files: &[String]) {
     }
 }
 
-/// Else promtool would be content with a test that expects nothing.
+/// promtool would accept a test that expects no alert.
 #[test]
 fn each_alert_is_expected_in_some_trial_and_not_in_all() {
     for (name, slo) in promises() {
@@ -221,10 +221,10 @@ fn an_experiment_and_the_runbooks_of_its_alerts_name_each_other() {
     let page = fs::read_to_string(crate::root().unwrap().join("docs/chaos.md")).unwrap();
     let mut expected = BTreeSet::new();
     for (_, path, text) in experiments() {
-        assert!(text.starts_with("# "), "{path} says first what it shows");
+        assert!(text.starts_with("# "), "{path} must start with a comment that describes it");
         assert!(
             page.contains(&path),
-            "docs/chaos.md tells nothing of {path}"
+            "docs/chaos.md does not mention {path}"
         );
         let document: Value = serde_saphyr::from_str(&text).unwrap();
         let annotation = |name: &str| {
@@ -232,7 +232,7 @@ fn an_experiment_and_the_runbooks_of_its_alerts_name_each_other() {
                 &document["metadata"]["annotations"][format!("quorate.dev/expected-{name}")];
             let value = value.as_str();
             value
-                .unwrap_or_else(|| panic!("{path} says nothing of {name}"))
+                .unwrap_or_else(|| panic!("{path} does not mention {name}"))
                 .to_owned()
         };
         assert!(!annotation("conditions").is_empty(), "{path}");
@@ -270,7 +270,7 @@ fn what_goes_on_by_itself_asks_whether_the_budget_burns_as_fast_as_for_a_page() 
     let root = crate::root().unwrap();
     let series = "quorate:failures:ratio5m{";
     for (app, path, text) in experiments() {
-        // What has many steps, and what is done again and again.
+        // Workflows and schedules.
         let mut kinds = ["kind: Workflow\n", "kind: Schedule\n"].into_iter();
         let goes_on = kinds.any(|kind| text.contains(kind));
         let mut ends = ["abortWithStatusCheck: true\n", "conditionalBranches:\n"].into_iter();
@@ -278,7 +278,7 @@ fn what_goes_on_by_itself_asks_whether_the_budget_burns_as_fast_as_for_a_page() 
         if !goes_on {
             continue;
         }
-        // A schedule leaves that to the operator, whose refusal a person can override.
+        // For a schedule the operator checks the budget, and the user can override its refusal.
         if text.contains("kind: Schedule\n") {
             let refused = "quorate_operator_chaos_refused";
             let metrics = fs::read_to_string(root.join("operator/manager/src/metrics.rs")).unwrap();
@@ -289,7 +289,7 @@ fn what_goes_on_by_itself_asks_whether_the_budget_burns_as_fast_as_for_a_page() 
         let rules = fs::read_to_string(root.join(format!("slo/{app}.yaml"))).unwrap();
         let (_, burns) = text.split_once(series).unwrap();
         let (burns, _) = burns.split_once(')').unwrap();
-        // There it is told of each class of requests.
+        // The rules record it per request class.
         let is_told = rules.split(series).any(|rule| {
             let all = rule.split_once(',').map(|(_, rest)| rest);
             all.is_some_and(|rest| rest.starts_with(burns))

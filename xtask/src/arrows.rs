@@ -1,7 +1,7 @@
-//! The arrows of DESIGN section 1: which crate may use which, what the simulator links, what shipped binaries hold, that
-//! what all kinds share names none, and that no files of a crate need each other.
+//! `cargo xtask arrows`: checks the architecture rules of DESIGN section 1. They cover dependencies between crates, what the
+//! simulator and the shipped binaries link, kind names in shared code, and module cycles.
 //!
-//! A crate's place is its folder, so that a new kind needs no line here.
+//! A crate's layer follows from its folder, so a new kind needs no entry here.
 
 mod circles;
 mod entry_points;
@@ -19,29 +19,29 @@ use place::Place;
 
 use crate::say::say;
 
-/// One of our crates, and what it names in its manifest, dev-dependencies included.
+/// A workspace crate and its dependencies, including dev-dependencies.
 #[derive(Clone, Debug)]
 pub struct Crate {
     /// The package.
     pub name: String,
     /// Its folder.
     pub folder: PathBuf,
-    /// Where that lies in the house.
+    /// Its architectural layer.
     pub place: Place,
-    /// Our own crates that it uses.
+    /// Workspace crates that it depends on.
     pub uses: BTreeSet<String>,
-    /// Crates of others that it uses.
+    /// External crates that it depends on.
     pub foreign: BTreeSet<String>,
 }
 
-/// Checks the whole workspace and tells every fault.
+/// Checks the whole workspace and reports every violation.
 pub fn run(root: &Path) -> Result<()> {
     let crates = crates(root)?;
     let mut faults = forbidden(&crates);
     faults.extend(links::check(root, &crates)?);
     faults.extend(entry_points::check(root, &crates)?);
     faults.extend(names::check(root, quorate_plan::kinds())?);
-    // The parts of a simulated world hold it, and are held by it; so it is with a kind's state and its commands.
+    // Exempt: the modules of a simulated world, and a kind's state and commands, refer to each other by design.
     let is_layered = |ours: &&Crate| !matches!(ours.place, Place::Sim | Place::Core(_));
     for ours in crates.iter().filter(is_layered) {
         let src = ours.folder.join("src");
@@ -50,7 +50,7 @@ pub fn run(root: &Path) -> Result<()> {
     if faults.is_empty() {
         let arrows: usize = crates.iter().map(|ours| ours.uses.len()).sum();
         return say(format!(
-            "{} crates, {arrows} arrows, all as DESIGN section 1 has them",
+            "{} crates, {arrows} dependencies, all allowed by DESIGN section 1",
             crates.len()
         ));
     }
@@ -58,7 +58,7 @@ pub fn run(root: &Path) -> Result<()> {
         eprintln!("error: {fault}");
     }
     bail!(
-        "{} arrows point where DESIGN section 1 forbids",
+        "{} violations of DESIGN section 1",
         faults.len()
     );
 }
@@ -96,7 +96,7 @@ fn crates(root: &Path) -> Result<Vec<Crate>> {
     Ok(crates)
 }
 
-/// Where a package of ours lies.
+/// The layer of a workspace package.
 fn place(package: &Package, root: &Path) -> Result<Place> {
     let folder = package
         .manifest_path
@@ -105,23 +105,23 @@ fn place(package: &Package, root: &Path) -> Result<Place> {
     let folder = folder.with_context(|| format!("{} lies outside the workspace", package.name))?;
     Place::of(folder.as_str()).with_context(|| {
         format!(
-            "{folder}: DESIGN section 1 has no such folder; add it to xtask/src/arrows/place.rs"
+            "{folder}: DESIGN section 1 has no such folder; add it to xtask/src/architecture/layer.rs"
         )
     })
 }
 
-/// The arrows that point where they must not, in words.
+/// One message per forbidden dependency.
 fn forbidden(crates: &[Crate]) -> Vec<String> {
     let mut faults = Vec::new();
     for ours in crates {
         for used in crates
             .iter()
-            // A crate's own tests may ask for its features.
+            // A crate may depend on itself to enable features for its tests.
             .filter(|used| ours.uses.contains(&used.name) && used.name != ours.name)
         {
             if !ours.place.may_use(&used.place) {
                 faults.push(format!(
-                    "{} ({}) uses {} ({}): no arrow of DESIGN section 1 leads there",
+                    "{} ({}) uses {} ({}): DESIGN section 1 forbids this dependency",
                     ours.name, ours.place, used.name, used.place
                 ));
             }

@@ -1,4 +1,4 @@
-//! What the documentation names is there: our commands with their flags, the image, files and pages.
+//! Checks that the commands, flags, image, files and pages that the documentation names exist.
 
 use std::path::{Path, PathBuf};
 
@@ -31,7 +31,7 @@ fn after<'a>(text: &'a str, before: &'a str, ends: &'a [char]) -> impl Iterator<
         .map(move |rest| rest.split(ends).next().unwrap_or_default())
 }
 
-/// The commands that a page shows to be typed.
+/// The commands that a page shows.
 fn typed(text: &str) -> String {
     let blocks = after(text, "```sh\n", &['`']);
     blocks.collect::<Vec<_>>().join("\n")
@@ -45,7 +45,7 @@ fn every_cargo_xtask_that_a_page_names_is_understood() {
             let Err(error) = Xtask::try_parse_from(words) else {
                 continue;
             };
-            // A name of a group of commands, or a question for help.
+            // A command group or a help request.
             let named = [
                 ErrorKind::DisplayHelp,
                 ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand,

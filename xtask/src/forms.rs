@@ -1,4 +1,5 @@
-//! Files for programs of others, held against what these publish about their form. They are fetched: the soak runs this.
+//! Validates generated files against the schemas that Grafana and Kubernetes publish. It downloads them, so only the soak runs
+//! it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,13 +8,13 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-/// Grafana's own types, and what reads them.
+/// Grafana's TypeScript types, and the compiler.
 const PACKAGES: [&str; 2] = ["@grafana/schema@13.2.3", "typescript@5.9.3"];
 const KUBECONFORM: &str = "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0";
 /// Where the Prometheus operator's definitions come from.
 const PROMETHEUS: &str = "github.com/prometheus-operator/prometheus-operator@v0.85.0";
 
-/// What a command says, which succeeds.
+/// Runs a command that must succeed, and returns its output.
 fn said(folder: &Path, command: &str) -> String {
     let words: Vec<_> = command.split_whitespace().collect();
     let mut program = Command::new(words[0]);
@@ -55,7 +56,7 @@ fn dashboards_are_as_grafana_types_them() {
     said(folder, &(check.to_owned() + &files));
 }
 
-/// No field is unknown, and each is of its type: the strictest that kubeconform has.
+/// Uses kubeconform's strict mode: no unknown fields and no wrong types.
 #[test]
 #[ignore = "it fetches kubeconform, and builds helm: make soak PART=forms"]
 fn what_helm_makes_is_as_kubernetes_defines_it() {
@@ -92,7 +93,7 @@ fn what_helm_makes_is_as_kubernetes_defines_it() {
     said(folder.path(), &command);
 }
 
-/// The folder of a Go module, in the version that is wanted in `folder` where its name says none.
+/// The folder of a Go module. Without a version in `name`, the one that `folder` requires is used.
 fn module(folder: &Path, name: &str) -> String {
     let module = said(folder, &format!("go mod download -json {name}"));
     let module: Value = serde_json::from_str(&module).unwrap();
@@ -137,7 +138,7 @@ fn schema(swagger: &str) -> Value {
     })
 }
 
-/// Where fields are named there are no others.
+/// Forbids additional properties wherever properties are listed.
 fn strict(schema: &mut Value) {
     let Some(schema) = schema.as_object_mut() else {
         return;
@@ -155,7 +156,7 @@ fn strict(schema: &mut Value) {
             strict(inner);
         }
     }
-    // A number would do too.
+    // A number is valid too.
     if schema
         .get("format")
         .is_some_and(|format| format == "int-or-string")

@@ -1,5 +1,5 @@
-//! `cargo xtask gen`: the files that are made from the types, `crds/`, `charts/`, `docs/reference/` and examples/operator.yaml, and
-//! from the examples, `slo/`. It also records the released surface.
+//! `cargo xtask gen`: generates `crds/`, `charts/`, `docs/reference/` and examples/operator.yaml from the types, and `slo/` from
+//! the examples. It also records the released surface.
 
 mod charts;
 mod page;
@@ -77,7 +77,7 @@ impl Gen {
     }
 }
 
-/// What the types and the examples say.
+/// The expected contents of all generated files.
 fn generated(root: &Path) -> Result<Files> {
     let (mut files, mut definitions, mut promised) = (Files::new(), Vec::new(), Vec::new());
     for kind in quorate_plan::kinds() {
@@ -125,12 +125,12 @@ fn documents(objects: &[Value]) -> Result<String> {
 }
 
 fn yaml(crd: &CustomResourceDefinition) -> Result<String> {
-    // By way of a JSON value, whose fields are sorted: the file does not move when a struct's do.
+    // Through a JSON value, whose keys are sorted, so that reordering struct fields does not change the file.
     let value = serde_json::to_value(crd)?;
     Ok(format!("# {MARK}\n{}", serde_saphyr::to_string(&value)?))
 }
 
-/// The generated files that there are.
+/// The generated files on disk.
 fn existing(root: &Path) -> Result<Files> {
     let mut files = Files::new();
     let mut folders = FOLDERS.map(PathBuf::from).to_vec();

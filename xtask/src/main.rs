@@ -1,4 +1,4 @@
-//! Everything a developer does, typed: `cargo xtask --help`.
+//! Developer tasks: `cargo xtask --help`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 #[cfg(test)]
@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 
-/// Everything a developer does.
+/// Developer tasks.
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Xtask {
@@ -45,20 +45,20 @@ enum Task {
     /// Checks which crate may use which (DESIGN section 1), what the simulator links and what shipped binaries hold.
     #[command(after_help = "Example:\n  cargo xtask arrows")]
     Arrows,
-    /// Builds the other builds of the members that tests start.
+    /// Builds the member variants that tests start.
     #[command(after_help = "Example:\n  cargo xtask variants")]
     Variants,
-    /// Tests for hours what `make test` and `make e2e` test for minutes; what has passed for a commit is not run again.
+    /// Runs the long versions of `make test` and `make e2e`. Parts that have passed for this commit are skipped.
     #[command(
         after_help = "Examples:\n  cargo xtask soak\n  cargo xtask soak hunts processes\n  cargo xtask soak --list"
     )]
     Soak(soak::Soak),
-    /// Changes what the simulators run a little, one place at a time: a simulation must see it.
+    /// Mutation testing: checks that the simulations detect small changes to the code that they run.
     #[command(
         after_help = "Examples:\n  cargo xtask mutants --seed 6f1c2aa --sample 20\n  cargo xtask mutants --list\n  cargo xtask mutants --only raft/src/election.rs"
     )]
     Mutants(mutants::Mutants),
-    /// Measures.
+    /// Runs a benchmark.
     #[command(subcommand)]
     Bench(bench::Bench),
     /// Makes one image of every binary that users get, without Docker, and loads it into the running cluster.
@@ -92,7 +92,7 @@ fn main() -> Result<()> {
     }
 }
 
-/// The workspace's folder, asked for at run time: clones that share a target folder share this binary.
+/// The workspace root, looked up at run time because clones that share a target folder share this binary.
 fn root() -> Result<PathBuf> {
     Ok(workspace()?.workspace_root.into())
 }
@@ -107,7 +107,7 @@ fn build_release() -> Result<PathBuf> {
     shipped::Profile::Release.build(&workspace()?)
 }
 
-/// Builds the simulator for runs of hours: optimised throughout.
+/// The cargo arguments that build a fully optimised simulator for long runs.
 const SIMULATOR: [&str; 7] = [
     "build",
     "--profile",
@@ -118,7 +118,7 @@ const SIMULATOR: [&str; 7] = [
     "quorate-sim",
 ];
 
-/// What [`SIMULATOR`] gives.
+/// The path of the binary that [`SIMULATOR`] builds.
 fn simulator() -> Result<PathBuf> {
     Ok(workspace()?
         .target_directory

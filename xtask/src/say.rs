@@ -1,4 +1,4 @@
-//! What commands have to say. A reader that has gone (`cargo xtask ... | head`) stops no work.
+//! Prints to standard output, and ignores a broken pipe (`cargo xtask ... | head`).
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};

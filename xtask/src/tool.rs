@@ -1,4 +1,4 @@
-//! The programs of others that commands start.
+//! Runs external programs.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -12,7 +12,7 @@ pub fn run(program: impl AsRef<Path>, arguments: &[&str]) -> Result<String> {
     let output = Command::new(program)
         .args(arguments)
         .env("PATH", path())
-        // What it prints is read by us.
+        // The output is parsed.
         .env("LC_ALL", "C")
         .stdin(Stdio::null())
         .output()
@@ -26,7 +26,7 @@ pub fn run(program: impl AsRef<Path>, arguments: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// The tools of an administrator lie outside some users' path.
+/// PATH with the sbin directories, which some users lack.
 pub fn path() -> String {
     let given = std::env::var("PATH").unwrap_or_default();
     format!("{given}:/usr/sbin:/sbin:/usr/bin:/bin")
@@ -37,7 +37,7 @@ pub fn path() -> String {
 pub fn cargo(root: &Path) -> Command {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.current_dir(root);
-    // `cargo run` told us of this package; ring's build script would take that for a change, and all above it too.
+    // Remove the variables that `cargo run` set. ring's build script would see them as a change and rebuild all its dependents.
     let ours = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     for (name, _) in std::env::vars().filter(|(name, _)| ours(name)) {
         cargo.env_remove(name);

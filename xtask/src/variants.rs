@@ -1,5 +1,5 @@
-//! Other builds of the members than those that ship, for tests: of each an example (`BINARY-variant`), which does what
-//! the folder says that it was copied to.
+//! Builds member variants for tests. Each binary has an example (`BINARY-variant`) whose behaviour depends on the folder that it
+//! is copied to.
 
 use std::path::Path;
 
@@ -8,8 +8,8 @@ use cargo_metadata::Metadata;
 
 use crate::tool;
 
-/// What tests ask for: a version to upgrade to, one that does not sync, one that ends at once, one that never serves, two that
-/// serve badly, and one that takes more and more memory.
+/// The variants: a version to upgrade to, one that does not sync, one that exits at once, one that never serves, two that serve
+/// badly, and one that leaks memory.
 const VARIANTS: [&str; 7] = [
     "next",
     "unsynced",
@@ -20,7 +20,7 @@ const VARIANTS: [&str; 7] = [
     "leaks",
 ];
 
-/// How the examples are called after the binaries that they stand for.
+/// The suffix that an example adds to its binary's name.
 const SUFFIX: &str = "-variant";
 
 /// Builds the examples, and copies each under the name of its binary.
@@ -49,7 +49,7 @@ pub fn run(workspace: &Metadata) -> Result<()> {
     Ok(())
 }
 
-/// By rename: a process may still run the old file.
+/// Replaces by rename, because a process may still run the old file.
 fn copy(from: &Path, to: &Path) -> Result<()> {
     let new = to.with_extension("new");
     std::fs::copy(from, &new).with_context(|| format!("cannot copy {}", from.display()))?;

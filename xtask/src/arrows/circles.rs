@@ -1,4 +1,4 @@
-//! Files that need each other can only be read together: inside a crate, too, arrows go one way.
+//! Finds dependency cycles between the modules of a crate.
 
 mod source;
 
@@ -9,14 +9,14 @@ use anyhow::{Context, Result};
 
 use self::source::{Source, Steps};
 
-/// The files of a crate, by the steps to their modules.
+/// The files of a crate, by module path.
 type Files = BTreeMap<Steps, Source>;
 
-/// Which module needs which.
+/// The modules that each module depends on.
 type Arrows = BTreeMap<Steps, BTreeSet<Steps>>;
 
-/// The circles among the files below a crate's `src`, in words. Where these are `parted` a folder's face is a file like any
-/// other; elsewhere it may use what is in its folder, and be used by that.
+/// One message per cycle in a crate's `src`. In strict mode a parent module counts like any other; otherwise it and its children
+/// may use each other.
 pub fn check(src: &Path, parted: bool) -> Result<Vec<String>> {
     let mut files = Files::new();
     read(src, &mut Vec::new(), &mut files)?;
@@ -38,7 +38,7 @@ pub fn check(src: &Path, parted: bool) -> Result<Vec<String>> {
 fn read(folder: &Path, steps: &mut Steps, files: &mut Files) -> Result<()> {
     let entries =
         std::fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))?;
-    // Beside a library a program is another crate.
+    // A binary next to a library is a separate crate.
     let main = (!folder.join("lib.rs").exists()).then_some("main");
     for entry in entries {
         let path = entry?.path();
@@ -96,7 +96,7 @@ fn absolute(files: &Files, from: &Steps, steps: &[String]) -> Option<Steps> {
     }
 }
 
-/// The module that defines what a path names, wherever it is handed on.
+/// The module that defines an item, following re-exports.
 fn home(files: &Files, steps: &Steps, seen: &mut BTreeSet<Steps>) -> Option<Steps> {
     if !seen.insert(steps.clone()) {
         return None;
@@ -112,7 +112,7 @@ fn home(files: &Files, steps: &Steps, seen: &mut BTreeSet<Steps>) -> Option<Step
     }
 }
 
-/// The module that defines what another one imports, or hands on, by this name; none in it, if that is another crate's.
+/// The module that defines a name which `module` imports or re-exports. The inner value is `None` for an external item.
 fn handed_on(
     files: &Files,
     module: &Steps,
@@ -138,7 +138,7 @@ fn handed_on(
     None
 }
 
-/// Those that reach each other, each lot once.
+/// The strongly connected components with more than one module.
 fn circles(arrows: &Arrows) -> BTreeSet<BTreeSet<Steps>> {
     let reached: BTreeMap<_, _> = arrows
         .keys()
@@ -204,7 +204,7 @@ mod tests {
             "pub struct A; #[cfg(test)] mod tests { use crate::C; }",
         );
         assert_eq!(found(&[lib, b, c, in_tests]), Vec::<String>::new());
-        // What is behind a module of tests counts as well.
+        // Code after a test module counts too.
         let behind = (
             "a.rs",
             "pub struct A; #[cfg(test)] mod tests {} use crate::C;",

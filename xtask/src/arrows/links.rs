@@ -1,4 +1,4 @@
-//! What crates link in the end. By `cargo tree -p CRATE`, since cargo metadata unifies features over the workspace.
+//! Checks transitive dependencies with `cargo tree -p CRATE`, because `cargo metadata` unifies features across the workspace.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -8,13 +8,13 @@ use anyhow::{Context, Result, ensure};
 
 use super::Crate;
 
-/// What would make a debug build of the simulator take minutes, or let real time and real sockets into it.
+/// Crates that would slow the simulator's build or give it real time and sockets.
 const HEAVY: [&str; 4] = ["tokio", "tonic", "rocksdb", "librocksdb-sys"];
 
-/// Features that make a binary wrong on purpose, or hold what is for tests alone.
+/// Features that plant bugs or contain test code.
 const SABOTAGE: [&str; 2] = ["planted-bugs", "testing"];
 
-/// The faults of every crate that the simulator runs, and of every binary that users get.
+/// The violations in simulated crates and shipped binaries.
 pub fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
     let mut faults = Vec::new();
     for ours in crates.iter().filter(|ours| ours.place.is_simulated()) {

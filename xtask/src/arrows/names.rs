@@ -1,11 +1,11 @@
-//! A kind is a folder: what all kinds share must not name one, or the next kind would be a second case everywhere.
+//! Checks that shared code names no kind, so that adding a kind needs no special cases.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use quorate_plan::{AnyKind, Names};
 
-/// What is shared: the sources below these folders, but for a kind's own folders in them.
+/// The folders with shared code, excluding each kind's own subfolders.
 const SHARED: [&str; 5] = [
     "operator",
     "workloads/common",
@@ -14,7 +14,7 @@ const SHARED: [&str; 5] = [
     "xtask/src",
 ];
 
-/// Here kinds are hung in; nothing else is said of them.
+/// The files that register the kinds, and may name them.
 const REGISTRIES: [&str; 7] = [
     "lab/world/src/release/cases.rs",
     "operator/api/src/lib.rs",
@@ -25,10 +25,10 @@ const REGISTRIES: [&str; 7] = [
     "xtask/src/soak/told.rs",
 ];
 
-/// What is marked so is passed over: tests need some kind to speak of.
+/// Items with this attribute are skipped, because tests need a concrete kind.
 const TESTS: &str = "#[cfg(test)]";
 
-/// The places where shared code names a kind, in words.
+/// One message per line of shared code that names a kind.
 pub fn check(root: &Path, kinds: &[&dyn AnyKind]) -> Result<Vec<String>> {
     let mut faults = Vec::new();
     for kind in kinds {
@@ -52,8 +52,8 @@ pub fn check(root: &Path, kinds: &[&dyn AnyKind]) -> Result<Vec<String>> {
     Ok(faults)
 }
 
-/// How code names a kind. A name of a single word is a word of the language too (`cache`): of such a kind only a text that
-/// is its name counts, and a path into its folder. For its types see [`has_type_of`].
+/// The spellings of a kind's name in code. A one-word name such as `cache` is also an ordinary word, so it counts only as a
+/// string literal or a module path. For type names see [`has_type_of`].
 fn spellings(names: &Names, app: &str) -> Vec<String> {
     let snake = app.replace('-', "_");
     if snake == app {
@@ -71,7 +71,7 @@ fn spellings(names: &Names, app: &str) -> Vec<String> {
     ]
 }
 
-/// The lines that name it. Comments may tell of one, commands show it in their help, and its folder has to be hung in.
+/// The lines that name the kind. Comments, help texts and its module declaration are exempt.
 fn named<'t>(
     text: &'t str,
     folder: &'t str,
@@ -99,8 +99,7 @@ fn has_type_of(line: &str, kind: &str) -> bool {
     })
 }
 
-/// The numbered lines of a formatted source, but for the items that are marked as [`TESTS`]: each ends at its own
-/// indentation.
+/// The numbered lines of a formatted source, without items marked [`TESTS`]. An item ends at its own indentation.
 fn shipped(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut passed_over = None;
     (1..).zip(text.lines()).filter(move |(_, line)| {
@@ -118,7 +117,7 @@ fn shipped(text: &str) -> impl Iterator<Item = (usize, &str)> {
     })
 }
 
-/// The Rust files below a folder, but for tests, others' sources, and the kind's own folder and file.
+/// The Rust files below a folder, except tests, vendored sources and the kind's own modules.
 pub(super) fn sources(folder: &Path, own: &str) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let entries =

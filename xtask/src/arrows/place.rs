@@ -1,4 +1,4 @@
-//! Where a crate lies, and where its arrows may lead.
+//! The architectural layers and their allowed dependencies.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use Place::{
     Model, Plan, Planted, Sans, Server, Shell, Sim, Wire, Xtask,
 };
 
-/// A crate's place in the house: its folder, read as DESIGN section 1 reads it.
+/// A crate's layer, derived from its folder as in DESIGN section 1.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
     /// `operator/wire`
@@ -54,7 +54,7 @@ pub enum Place {
     Xtask,
 }
 
-/// What of `workloads/common` decides and does no I/O: the simulator runs it.
+/// The sans-io crates of `workloads/common`, which the simulator runs.
 const SANS_IO: [&str; 7] = [
     "store",
     "raft",
@@ -67,7 +67,7 @@ const SANS_IO: [&str; 7] = [
 const SHELLS: [&str; 3] = ["node", "rocks", "group"];
 
 impl Place {
-    /// The place of a folder; none if the house has no such folder.
+    /// The layer of a folder; `None` if the folder is unknown.
     pub fn of(folder: &str) -> Option<Self> {
         let place = match folder.split('/').collect::<Vec<_>>()[..] {
             ["operator", "wire"] => Wire,
@@ -97,7 +97,7 @@ impl Place {
         Some(place)
     }
 
-    /// Whether an arrow may lead from here to there. What an arrow leads to may be used with all that it may use.
+    /// Whether this layer may depend on `used`. The permission is transitive.
     pub fn may_use(&self, used: &Place) -> bool {
         match self {
             Xtask => true,
@@ -139,8 +139,7 @@ impl Place {
         )
     }
 
-    /// Whether a folder's face and what is in the folder may not need each other either: who decides and who acts is read file by
-    /// file.
+    /// Whether cycles between a parent module and its children are forbidden too, so that each file can be read on its own.
     pub fn is_parted(&self) -> bool {
         matches!(self, Plan | Engine | Local | Manager)
     }

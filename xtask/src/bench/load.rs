@@ -1,4 +1,4 @@
-//! The load: clients that each have one request under way, in a closed or an open loop.
+//! The load generator: clients with one request in flight each, in a closed or open loop.
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -11,16 +11,16 @@ use super::usage;
 
 /// A kind's client, on a connection of its own.
 pub trait Client: Send + 'static {
-    /// Sends one request, and waits for its answer: whether that was a good one.
+    /// Sends one request, waits for the response, and returns whether it succeeded.
     fn ask(&mut self, rng: &mut Rng) -> impl Future<Output = Result<bool>> + Send;
 }
 
-/// When the next request leaves.
+/// When the next request is sent.
 #[derive(Clone, Copy, Debug)]
 pub enum Pace {
-    /// As soon as the last was answered.
+    /// Closed loop: as soon as the previous response arrives.
     Closed,
-    /// By the clock; a late one is measured from when it should have left (no coordinated omission).
+    /// Open loop: on a schedule. A late request is measured from its scheduled time, which avoids coordinated omission.
     Open {
         /// Requests per second over all clients.
         per_second: f64,
@@ -30,19 +30,19 @@ pub enum Pace {
 /// A run.
 #[derive(Clone, Copy, Debug)]
 pub struct Load {
-    /// What is asked, in a word.
+    /// The operation's name.
     pub what: &'static str,
     pub pace: Pace,
     pub time: Duration,
 }
 
-/// What came of it.
+/// The results of a run.
 pub struct Report {
     load: Load,
     clients: usize,
     latency_us: Histogram<u64>,
     failed: u64,
-    /// Of the members, where their processes are known: CPU of all, and the largest RSS in bytes.
+    /// The members' total CPU and largest RSS in bytes, if their pids are known.
     used: Option<(Duration, u64)>,
 }
 
@@ -120,7 +120,7 @@ impl Turn {
             }
             sent += 1;
             let ok = client.ask(&mut rng).await?;
-            // The slowest count too: what was sent within the time is waited for.
+            // Every request sent within the run is awaited, so that the slowest count too.
             if from >= self.start {
                 if ok {
                     latency.record(from.elapsed().as_micros() as u64)?;
@@ -133,7 +133,7 @@ impl Turn {
 }
 
 impl Report {
-    /// Answers per second.
+    /// Responses per second.
     pub fn per_second(&self) -> f64 {
         self.latency_us.len() as f64 / self.load.time.as_secs_f64()
     }

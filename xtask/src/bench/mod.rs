@@ -1,5 +1,5 @@
-//! `cargo xtask bench KIND`: what a kind does on this machine. Its own part is in the folder of its name; loops, reports and
-//! the probe of the disk serve all. Benchmarks are no tests: nothing here asserts a speed.
+//! `cargo xtask bench KIND`: benchmarks on this machine. Each kind has a module; the load generator, reports and disk probe are
+//! shared. Benchmarks assert no speed.
 
 mod cache;
 mod commit_log;

@@ -1,4 +1,4 @@
-//! A report that is printed while it grows.
+//! A report that is printed as it is written.
 
 use std::path::Path;
 
@@ -6,12 +6,12 @@ use anyhow::{Context, Result};
 
 use crate::say::say;
 
-/// What was said so far.
+/// The report so far.
 #[derive(Debug, Default)]
 pub struct Out(String);
 
 impl Out {
-    /// Says a line.
+    /// Prints and records a line.
     pub fn line(&mut self, line: &str) -> Result<()> {
         self.0 += line;
         self.0.push('\n');

@@ -1,4 +1,4 @@
-//! What the disk does by itself: without it no figure of a bench means much (fsync on a shared machine swings 20x).
+//! Measures raw fsync latency. Benchmark figures need it as a baseline, because it varies 20-fold on a shared machine.
 
 use std::os::unix::fs::FileExt;
 use std::path::Path;
@@ -11,8 +11,8 @@ use hdrhistogram::Histogram;
 const WRITE_BYTES: usize = 2048;
 const FOR: Duration = Duration::from_secs(2);
 
-/// Writes 2 KiB and syncs, into a preallocated file, for two seconds: alone, and three side by side as members do.
-/// On a virtual machine the two may differ much: alone the disk sleeps between two syncs.
+/// Writes and syncs 2 KiB to a preallocated file for two seconds: first one file, then three in parallel as members do. The
+/// results can differ greatly on a virtual machine, where the disk idles between single syncs.
 pub fn fsync(folder: &Path, when: &str) -> Result<String> {
     let mut said = format!("fdatasync of 2 KiB {when}:");
     for files in [1, 3] {

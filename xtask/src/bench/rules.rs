@@ -1,4 +1,4 @@
-//! What the rules of many resources cost a Prometheus, and the operator's questions about their budgets.
+//! Benchmarks what the rules and budget queries of many resources cost Prometheus.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
@@ -21,20 +21,20 @@ use crate::generate::slo;
 const NAME: &str = "demo";
 const ADDRESS: &str = "127.0.0.1:19097";
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Over so long its processor time is taken.
+/// How long its CPU time is sampled.
 const WATCHED: Duration = Duration::from_secs(60);
 
-/// Resources as in the example of the first kind, each member with the series of a real one, and their rules as they are shipped.
+/// Measures Prometheus with the shipped rules of many resources, each with the series of the first kind's example.
 #[derive(Debug, Args)]
 #[command(after_help = "Example:\n  cargo xtask bench rules --resources 1,200 --seconds 330")]
 pub struct Bench {
     /// Numbers of resources.
     #[arg(long, value_delimiter = ',', default_values_t = [1, 10, 200])]
     resources: Vec<usize>,
-    /// For how long Prometheus follows them: rules that look back for days are worked through every 300 seconds.
+    /// How long Prometheus runs. Rules with multi-day windows are evaluated every 300 seconds.
     #[arg(long, default_value_t = 330)]
     seconds: u64,
-    /// Where the report goes as well.
+    /// Also write the report to this file.
     #[arg(long)]
     output: Option<PathBuf>,
 }
@@ -70,7 +70,7 @@ impl Bench {
     }
 }
 
-/// What the members of a real resource show, after some requests.
+/// The metrics of a real resource's members after some requests.
 fn shown(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     // Prometheus is measured, not the members, so the fast profile is enough.
     let built = crate::shipped::Profile::Fast.build(&crate::workspace()?)?;
@@ -100,13 +100,13 @@ fn sh(line: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-/// Shows each of them at `/0`, `/1` ..., where counters go on.
+/// Serves each member's metrics at `/0`, `/1` and so on, with growing counters.
 fn serve(listener: &TcpListener, members: &Arc<Vec<String>>) {
     let begun = Instant::now();
     for connection in listener.incoming().flatten() {
         let members = Arc::clone(members);
         std::thread::spawn(move || {
-            // A scrape that breaks off is tried again.
+            // Prometheus retries a failed scrape.
             let _ = answer(&connection, &members, begun.elapsed().as_secs_f64() / 15.0);
         });
     }
@@ -129,7 +129,7 @@ fn answer(mut connection: &TcpStream, members: &[String], times: f64) -> Result<
     Ok(())
 }
 
-/// As if all had happened so many times more.
+/// Multiplies the counters.
 fn later(shown: &str, times: f64) -> String {
     let line = |line: &str| {
         let name = line.split(['{', ' ']).next().unwrap_or_default();
@@ -202,7 +202,7 @@ impl Prometheus {
             .context("cannot run prometheus: apt-get install prometheus")
     }
 
-    /// The row of so many resources; it takes a minute.
+    /// Measures one row of the report, which takes a minute.
     fn figures(&self, resources: usize) -> Result<String> {
         let pid = [i32::try_from(self.0.id())?];
         let before = usage::cpu(&pid)?;

@@ -1,16 +1,16 @@
-//! Who has which address. 198.18.0.0/15 is set aside for test beds (RFC 2544), so nothing real is ever shadowed.
+//! The cluster's address plan. 198.18.0.0/15 is reserved for test networks (RFC 2544), so it shadows nothing real.
 
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
-/// All of it. Unreachable unless one of the routes below says otherwise, so that nothing leaves this machine.
+/// The whole range. It is routed as unreachable by default, so no packet leaves this machine.
 pub const RANGE: &str = "198.18.0.0/15";
-/// The bridge that the nodes hang on, and its address: here the control plane and DNS listen.
+/// The bridge that connects the nodes. The control plane and DNS listen on its address.
 pub const BRIDGE: &str = "qnodes";
 pub const HOST: Ipv4Addr = Ipv4Addr::new(198, 18, 255, 1);
 pub const SERVICES: &str = "198.19.0.0/24";
-/// The API server as a Service, which it makes itself: the first address of the range.
+/// The API server's Service address: the first of the range.
 pub const API_SERVICE: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 1);
 
 /// One of the three nodes, each in its own zone.
@@ -28,12 +28,12 @@ impl Node {
         Ipv4Addr::new(198, 18, 255, 10 + self.0)
     }
 
-    /// The range of its pods.
+    /// Its pod CIDR.
     pub fn pods(self) -> String {
         format!("198.18.{}.0/24", self.0)
     }
 
-    /// The host's end of its cable.
+    /// The host end of its veth pair.
     pub fn link(self) -> String {
         format!("qlink{}", self.0)
     }

@@ -1,4 +1,4 @@
-//! Argo Rollouts on the cluster: its definitions, and its controller beside those of Kubernetes.
+//! Installs Argo Rollouts: its CRDs, and its controller as a host process.
 
 use std::path::Path;
 
@@ -12,10 +12,10 @@ use crate::say::say;
 const NAME: &str = "argo-rollouts";
 const MODULE: &str = "github.com/argoproj/argo-rollouts";
 
-/// What its controller is told.
+/// Options of its controller.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// It runs only what is labelled with this; tell the operator the same.
+    /// The controller's instance ID. Give the operator the same one.
     #[arg(long, default_value = "")]
     instance_id: String,
 }
@@ -38,7 +38,7 @@ pub fn install(root: &Path, place: &Place, options: &Options) -> Result<()> {
         format!("--instance-id={}", options.instance_id),
         "--controllers=analysis".into(),
         "--leader-elect=false".into(),
-        // Any that are free: its own are 8080 and 8090 on every address of this machine.
+        // Use free ports: its defaults are 8080 and 8090 on all addresses.
         "--healthzPort=0".into(),
         "--metricsPort=0".into(),
     ];

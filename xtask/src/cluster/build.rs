@@ -137,7 +137,7 @@ impl Binaries {
         Ok(Self(folders))
     }
 
-    /// Where a binary lies.
+    /// The path of a binary.
     pub fn path(&self, name: &str) -> Result<PathBuf> {
         let mut paths = self.0.iter().map(|folder| folder.join(name));
         paths
@@ -242,7 +242,7 @@ impl Module {
         let status = go.wait()?;
         ensure!(status.success(), "cannot build {name} ({status}):\n{other}");
         progress.done()?;
-        // By rename: what has its name is whole.
+        // Renamed into place, so that a binary is never incomplete.
         std::fs::rename(new, folder.join(name))?;
         Ok(())
     }
@@ -263,7 +263,7 @@ fn link_flags() -> String {
     flags
 }
 
-/// One line that grows on a terminal; elsewhere one every half minute.
+/// Build progress: one updating line on a terminal, otherwise a line every 30 seconds.
 struct Progress<'a> {
     name: &'a str,
     packages: usize,

@@ -1,4 +1,4 @@
-//! One authority signs everybody's certificate: who one is stands in it. They live as long as the cluster.
+//! The cluster's PKI: one CA signs the certificates of all components. They last as long as the cluster.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! A folder per node in every cgroup hierarchy of this machine (version 1: one hierarchy per controller).
+//! One cgroup per node in every hierarchy (cgroup v1 has one hierarchy per controller).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -48,7 +48,7 @@ pub fn processes(node: Node) -> Result<Vec<Pid>> {
 pub fn remove(node: Node) -> Result<()> {
     for folder in folders(node)? {
         each(&folder, &mut |folder| {
-            // The kernel takes a moment to let go of one whose last process has just ended.
+            // The kernel keeps a cgroup busy briefly after its last process exits.
             for _ in 0..100 {
                 match fs::remove_dir(folder) {
                     Err(error) if error.kind() == std::io::ErrorKind::ResourceBusy => {

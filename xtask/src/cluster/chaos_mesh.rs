@@ -1,5 +1,5 @@
-//! Chaos Mesh on the cluster: its controller in an image of ours, installed by its own chart. Its daemon, which all but PodChaos
-//! needs, is left out (docs/chaos.md).
+//! Installs Chaos Mesh with its own chart and a locally built controller image. The daemon, which every experiment but PodChaos
+//! needs, is omitted (docs/chaos.md).
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ const MODULE: &str = "github.com/chaos-mesh/chaos-mesh";
 const CONTROLLER: &str = "chaos-controller-manager";
 const NAMESPACE: &str = "chaos-mesh";
 
-/// Installs it, and waits until it judges experiments.
+/// Installs it and waits until its webhook accepts experiments.
 pub fn install(root: &Path, place: &Place) -> Result<()> {
     let binaries = Binaries::found(root, place)?
         .context("it is not built: `cargo xtask cluster build` does so")?;
@@ -57,7 +57,7 @@ pub fn install(root: &Path, place: &Place) -> Result<()> {
         &[&install[..], &into, &as_admin].concat(),
     )?;
     let kubectl = Kubectl::new(place, &binaries)?;
-    // Any will do.
+    // Any experiment works as a probe.
     let mut experiment = root.join(NAMESPACE);
     while experiment.is_dir() {
         let first = experiment.read_dir()?.next();

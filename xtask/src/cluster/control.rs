@@ -1,4 +1,4 @@
-//! The control plane's processes on the host: what each is told.
+//! Starts the control plane's processes on the host.
 
 use std::path::PathBuf;
 
@@ -11,10 +11,10 @@ use super::build::Binaries;
 use super::place::{Place, write};
 use super::process;
 
-/// What is otherwise than it comes.
+/// Overrides of the cluster's defaults.
 #[derive(Debug, Default, clap::Args, Serialize, Deserialize)]
 pub struct Options {
-    /// How long nothing may be heard of a node until Kubernetes takes it for lost.
+    /// Seconds without a heartbeat before Kubernetes marks a node NotReady.
     #[arg(long, value_name = "SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u8).range(4..=120))]
     pub node_grace: u8,
     /// Enables the admission plugin OwnerReferencesPermissionEnforcement, as OpenShift does.
@@ -33,7 +33,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Finds the programs, and keeps their paths for [`Options::kept`].
+    /// Resolves the programs' paths and saves the options for [`Options::load`].
     pub fn keep(&self, place: &Place) -> Result<Self> {
         let found = |program: &Option<PathBuf>| -> Result<Option<PathBuf>> {
             let path = program.as_ref().map(|path| {
@@ -53,7 +53,7 @@ impl Options {
         Ok(all)
     }
 
-    /// What `up` was given: a restored node is the same as before.
+    /// The options that `up` saved, so that a restored node is configured as before.
     pub fn kept(place: &Place) -> Result<Self> {
         let file = Self::file(place);
         let text =
@@ -82,7 +82,7 @@ pub fn start_api(place: &Place, binaries: &Binaries, options: &Options) -> Resul
     Ok(())
 }
 
-/// Starts what works through the API server.
+/// Starts the components that depend on the API server.
 pub fn start_rest(place: &Place, binaries: &Binaries, options: &Options) -> Result<()> {
     let manager = binaries.path("kube-controller-manager")?;
     process::start(
@@ -151,7 +151,7 @@ fn apiserver(place: &Place, options: &Options) -> Vec<String> {
             file("kubelet-client.crt")
         ),
         format!("--kubelet-client-key={}", file("kubelet-client.key")),
-        // A node's name is in no DNS that the host asks.
+        // The host cannot resolve node names.
         "--kubelet-preferred-address-types=InternalIP".into(),
         "--service-account-issuer=https://kubernetes.default.svc.cluster.local".into(),
         format!("--service-account-key-file={}", file("accounts.pub")),
@@ -169,12 +169,12 @@ fn apiserver(place: &Place, options: &Options) -> Vec<String> {
             place.state().join("audit-policy.json").display()
         ),
         format!("--audit-log-path={}", place.audit_log().display()),
-        // In one piece, since tests read it from its beginning.
+        // No rotation, because tests read the log from its start.
         "--audit-log-maxsize=4000".into(),
     ]
 }
 
-/// Every request, once it is answered, without its body.
+/// Logs the metadata of every completed request.
 fn audit_policy() -> serde_json::Value {
     json!({
         "apiVersion": "audit.k8s.io/v1",
@@ -200,14 +200,14 @@ fn controller_manager(place: &Place, node_grace: u8) -> Vec<String> {
         "--allocate-node-cidrs=false".into(),
         "--node-monitor-period=1s".into(),
         format!("--node-monitor-grace-period={node_grace}s"),
-        // The default of 20 a second would be all that a test of hundreds of pods sees.
+        // The default of 20 requests per second would dominate tests with hundreds of pods.
         "--kube-api-qps=200".into(),
         "--kube-api-burst=400".into(),
     ]);
     arguments
 }
 
-/// What every client of the API server with a port of its own is told.
+/// Flags shared by the control plane components that serve a port.
 fn secured(place: &Place, user: &str) -> Vec<String> {
     let kubeconfig = place.kubeconfig(user);
     let kubeconfig = kubeconfig.display();
@@ -217,12 +217,12 @@ fn secured(place: &Place, user: &str) -> Vec<String> {
         format!("--authentication-kubeconfig={kubeconfig}"),
         format!("--authorization-kubeconfig={kubeconfig}"),
         format!("--cert-dir={}", place.certificates().join(user).display()),
-        // It is alone, and an election costs seconds.
+        // There is one instance, and leader election costs seconds.
         "--leader-elect=false".into(),
     ]
 }
 
-/// Names live a second, so that a pod that moved is found again at once.
+/// A TTL of one second, so that a rescheduled pod is found at once.
 fn corefile(place: &Place) -> String {
     format!(
         ".:53 {{\n  bind {HOST}\n  errors\n  kubernetes cluster.local in-addr.arpa ip6.arpa {{\n    kubeconfig {}\n    pods insecure\n    ttl 1\n  }}\n  cache 1\n}}\n",

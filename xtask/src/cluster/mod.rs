@@ -39,19 +39,19 @@ pub enum Cluster {
         after_help = "Examples:\n  cargo xtask cluster up\n  cargo xtask cluster up --scheduler target/release/my-scheduler"
     )]
     Up(Options),
-    /// Builds what is missing, and no more: `up` then takes seconds.
+    /// Only builds what is missing, so that `up` takes seconds.
     #[command(after_help = "Example:\n  cargo xtask cluster build")]
     Build,
-    /// Ends it and removes all that it left, also after a crash; only what was built stays.
+    /// Stops the cluster and removes its state, also after a crash. The binaries are kept.
     #[command(after_help = "Example:\n  cargo xtask cluster down")]
     Down,
     /// Shows what runs, and the nodes as Kubernetes sees them.
     #[command(after_help = "Example:\n  cargo xtask cluster status")]
     Status,
-    /// Pulls a node's cable: it runs on, and nobody reaches it.
+    /// Disconnects a node from the network. It keeps running.
     #[command(after_help = "Example:\n  cargo xtask cluster cut node2")]
     Cut(OfNode),
-    /// Plugs it in again.
+    /// Reconnects a node.
     #[command(after_help = "Example:\n  cargo xtask cluster heal node2")]
     Heal(OfNode),
     /// Kills a node with everything on it, as a power cut does.
@@ -60,12 +60,12 @@ pub enum Cluster {
     /// Starts a killed node again, as after a reboot.
     #[command(after_help = "Example:\n  cargo xtask cluster restore node2")]
     Restore(OfNode),
-    /// Installs Chaos Mesh, which does what the files of `chaos-mesh/` say to pods.
+    /// Installs Chaos Mesh, which runs the experiments in `chaos-mesh/`.
     #[command(
         after_help = "Example:\n  cargo xtask cluster chaos-mesh\n  kubectl apply --dry-run=server --recursive -f chaos-mesh"
     )]
     ChaosMesh,
-    /// Installs Argo Rollouts, which judges upgrades for an operator that knows a Prometheus.
+    /// Installs Argo Rollouts, which analyses upgrades if the operator has a Prometheus.
     #[command(
         after_help = "Example:\n  cargo xtask cluster argo-rollouts\n  kubectl get analysisruns --all-namespaces"
     )]
@@ -83,7 +83,7 @@ pub struct OfNode {
 }
 
 impl Cluster {
-    /// Does it. The provisioner, which the cluster runs for itself, knows of no repository.
+    /// Runs the command. `root` is lazy, because the provisioner runs outside the repository.
     pub fn run(&self, root: impl FnOnce() -> Result<PathBuf>) -> Result<()> {
         if let Self::Provision(provision) = self {
             return provision.run();
@@ -115,7 +115,7 @@ impl Cluster {
     }
 }
 
-/// The cluster that runs, for who has an image for it.
+/// The running cluster, for loading images.
 #[derive(Debug)]
 pub struct Running(Place);
 
@@ -142,7 +142,7 @@ fn up(root: &Path, place: &Place, options: &Options) -> Result<()> {
     let binaries = Binaries::build(root, place)?;
     if place.state().exists() || !process::running(place)?.is_empty() {
         bail!(
-            "there is a cluster already, or what a crash left of one: `cargo xtask cluster down`"
+            "a cluster or its leftovers already exist: run `cargo xtask cluster down`"
         );
     }
     let begun = Instant::now();
@@ -198,7 +198,7 @@ fn start(place: &Place, binaries: &Binaries, options: &Options) -> Result<()> {
     })
 }
 
-/// Everything is killed, since nothing is kept; the order is that of who would start the next anew.
+/// Kills everything, since no state is kept. Processes that would restart others are killed first.
 fn down(place: &Place) -> Result<()> {
     for node in Node::ALL {
         node::kill(place, node)?;
@@ -216,7 +216,7 @@ fn down(place: &Place) -> Result<()> {
     if place.state().exists() {
         std::fs::remove_dir_all(place.state())?;
     }
-    say("the cluster is down, and nothing of it is left but what was built")
+    say("the cluster is down; only its binaries are kept")
 }
 
 fn heal(place: &Place, node: Node) -> Result<()> {
@@ -230,7 +230,7 @@ fn heal(place: &Place, node: Node) -> Result<()> {
 
 fn kill(place: &Place, node: Node) -> Result<()> {
     running(place)?;
-    // First the cable: a machine without power does not say goodbye.
+    // Disconnect first: a machine that loses power closes no connections.
     network::plug(node, false)?;
     node::kill(place, node)
 }
@@ -244,7 +244,7 @@ fn restore(root: &Path, place: &Place, node: Node) -> Result<()> {
         !status::is_whole(place, node)?,
         "{node} runs: `cargo xtask cluster kill {node}` comes first, or `heal {node}` if it was cut off"
     );
-    // Some of it may run, if it was not killed by us.
+    // Some of its processes may still run if it was killed externally.
     node::kill(place, node)?;
     cgroups::remove(node)?;
     node::forget(place, node)?;
@@ -271,7 +271,7 @@ fn running(place: &Place) -> Result<()> {
     Ok(())
 }
 
-/// What must be installed: a program of each of Debian's packages.
+/// Checks for one program of each required Debian package.
 fn tools() -> Result<()> {
     let needed = [
         ("/usr/bin/containerd", "containerd"),

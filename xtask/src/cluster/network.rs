@@ -1,4 +1,4 @@
-//! The cables: a bridge in the host, a network namespace per node, and routes between their pods.
+//! The cluster's network: a bridge on the host, a network namespace per node, and routes between their pods.
 
 use std::path::{Path, PathBuf};
 
@@ -9,9 +9,9 @@ use crate::tool::run;
 
 const NAMESPACES: &str = "/run/netns";
 
-/// Lays them.
+/// Creates the network.
 pub fn lay() -> Result<()> {
-    // First: what has no address yet must not be looked for outside this machine.
+    // First, so that packets to unassigned addresses never leave this machine.
     ip(&format!("route add unreachable {RANGE} metric 999"))?;
     ip(&format!("link add {BRIDGE} type bridge"))?;
     ip(&format!("address add {HOST}/24 dev {BRIDGE}"))?;
@@ -47,7 +47,7 @@ fn lay_node(node: Node) -> Result<()> {
     Ok(())
 }
 
-/// Takes away what is there of them, in whatever state it is.
+/// Removes whatever exists of the network.
 pub fn remove() -> Result<()> {
     for node in Node::ALL {
         if is_link(&node.link()) {
@@ -72,15 +72,15 @@ pub fn remove() -> Result<()> {
     Ok(())
 }
 
-/// Plugs a node's cable in or out.
+/// Sets a node's link up or down.
 pub fn plug(node: Node, plugged: bool) -> Result<()> {
     let state = if plugged { "up" } else { "down" };
     ip(&format!("link set {} {state}", node.link()))?;
     Ok(())
 }
 
-/// Takes the links of a node's pods away: sockets of the dead can hold them, and would answer at an address that a new
-/// pod is given.
+/// Deletes the links of a node's pods. Sockets of dead processes can keep them alive, and would respond at an address that is
+/// given to a new pod.
 pub fn forget_pods(node: Node) -> Result<()> {
     let machine = node.machine();
     let links = ip(&format!("-n {machine} -o link show type veth"))?;
@@ -93,7 +93,7 @@ pub fn forget_pods(node: Node) -> Result<()> {
     Ok(())
 }
 
-/// Whether a node's cable is plugged in.
+/// Whether a node's link is up.
 pub fn is_plugged(node: Node) -> bool {
     let state = std::fs::read_to_string(format!("/sys/class/net/{}/operstate", node.link()));
     state.is_ok_and(|state| state.trim() == "up")

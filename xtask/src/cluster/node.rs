@@ -1,5 +1,5 @@
-//! A node: a network namespace and a mount namespace, and in them containerd, kubelet and a service proxy. It sees
-//! folders of its own in /run, /var/lib and /var/log, so the usual paths serve, and its mounts end with it.
+//! A node: containerd, kubelet and a service proxy in their own network and mount namespaces. It has private /run, /var/lib and
+//! /var/log, so default paths work and its mounts disappear with it.
 
 use std::path::{Path, PathBuf};
 
@@ -17,13 +17,13 @@ use super::process;
 use crate::image::{File, Image};
 use crate::tool;
 
-/// Where Debian's containernetworking-plugins lie.
+/// The directory of Debian's containernetworking-plugins.
 const PLUGINS: &str = "/usr/lib/cni";
 
-/// What every sandbox is made from.
+/// The sandbox image.
 pub const PAUSE: &str = "quorate.local/pause:1";
 
-/// Private first, so that nothing of this reaches the host; then shared, as kubelet wants it.
+/// Mounts are made private first, so that none reaches the host, and then shared, as kubelet requires.
 const ENTER: &str = r#"
 mount --make-rshared /
 mount --bind "$1/run" /run
@@ -33,7 +33,7 @@ shift
 exec "$@"
 "#;
 
-/// Starts a node's containerd, in a mount namespace of its own; the others enter the same by its process.
+/// Starts a node's containerd in a new mount namespace, which the other components enter by its pid.
 pub fn start_runtime(place: &Place, node: Node, options: &Options) -> Result<Pid> {
     let folder = place.node(node);
     for name in ["run", "lib", "log"] {
@@ -184,13 +184,13 @@ pub fn kill(place: &Place, node: Node) -> Result<()> {
     })
 }
 
-/// Forgets what a reboot forgets: /run with its sockets and containers. Addresses that were given stay in /var/lib: a client that
-/// still asks a pod that is gone must not soon find another one there.
+/// Clears /run, as a reboot does. IP allocations stay in /var/lib, so that a dead pod's address is not reused while clients still
+/// call it.
 pub fn forget(place: &Place, node: Node) -> Result<()> {
     std::fs::remove_dir_all(place.node(node).join("run")).context("cannot empty /run")
 }
 
-/// A folder with Debian's plugins and the replaced one: containerd looks into one only.
+/// A folder with Debian's plugins and the replacement, because containerd searches only one.
 fn plugins(folder: &Path, options: &Options) -> Result<()> {
     let bin = folder.join("cni-bin");
     if bin.exists() {
@@ -271,16 +271,16 @@ fn kubelet(place: &Place, node: Node, node_grace: u8) -> Value {
         "cgroupRoot": format!("/{}", node.machine()),
         "clusterDNS": [HOST],
         "clusterDomain": "cluster.local",
-        // An empty file: pods must not ask the host's own servers.
+        // An empty file: pods must not use the host's DNS servers.
         "resolvConf": place.node(node).join("resolv.conf"),
         "failSwapOn": false,
         "healthzPort": 0,
-        // So that its lease is renewed four times in the grace: kubelet does that four times in this duration.
+        // kubelet renews its lease four times per duration, so this gives four renewals per grace period.
         "nodeLeaseDurationSeconds": node_grace,
         "nodeStatusUpdateFrequency": format!("{}s", node_grace / 4),
-        // A fifteenth of the default: so long it takes until a pod's files follow its Secret, and tests wait for it.
+        // A fifteenth of the default. It bounds how soon Secret changes reach a pod, which tests wait for.
         "syncFrequency": "4s",
-        // The disk is the whole machine's: its filling is nothing that a node could mend.
+        // The disk is shared with the whole machine, so evicting pods would not free it.
         "imageGCHighThresholdPercent": 100,
         "evictionHard": {
             "memory.available": "50Mi",

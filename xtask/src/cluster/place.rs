@@ -1,4 +1,4 @@
-//! Where things lie: one folder for what is built, and one for what runs, which `down` removes.
+//! The cluster's directories: one for binaries, and one for state, which `down` removes.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ impl Place {
     }
 
     fn new(folder: PathBuf) -> Result<Self> {
-        // A node sees folders of its own in these places.
+        // Nodes have private mounts over these directories.
         let hidden = ["/run", "/var/run", "/var/lib", "/var/log"];
         ensure!(
             folder.is_absolute() && !hidden.iter().any(|hidden| folder.starts_with(hidden)),
@@ -58,7 +58,7 @@ impl Place {
         self.state().join("audit.log")
     }
 
-    /// What a part of the cluster prints.
+    /// The log of a component.
     pub fn log(&self, part: &str) -> PathBuf {
         self.state().join("logs").join(format!("{part}.log"))
     }
@@ -72,7 +72,7 @@ impl Place {
         self.node(node).join("run/containerd/containerd.sock")
     }
 
-    /// Keeps two commands from changing the cluster at once, until what it returns is dropped.
+    /// Locks out other cluster commands until the result is dropped.
     pub fn lock(&self) -> Result<File> {
         std::fs::create_dir_all(&self.folder)?;
         let lock = File::create(self.folder.join("lock"))?;

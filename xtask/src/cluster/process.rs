@@ -1,5 +1,5 @@
-//! The cluster's processes carry a mark in their environment, which their children inherit. There are no pid files:
-//! what runs is asked of the kernel, so a crash leaves nothing that `down` would not find.
+//! Finds the cluster's processes by an environment variable that their children inherit. There are no pid files, so `down` finds
+//! everything even after a crash.
 
 use std::fs::File;
 use std::os::unix::process::CommandExt;
@@ -21,12 +21,12 @@ const PART: &str = "QUORATE_CLUSTER_PART";
 pub struct Process {
     pub pid: Pid,
     pub part: String,
-    /// As the kernel calls it, in 15 characters at most.
+    /// Its `comm` name, at most 15 characters.
     pub name: String,
 }
 
 impl Process {
-    /// Whether it is a child that carries the mark of its part, and may outlive it.
+    /// Whether it is a containerd shim, which inherits its component's marker and may outlive it.
     pub fn is_shim(&self) -> bool {
         self.name.starts_with("containerd-shim")
     }
@@ -48,7 +48,7 @@ pub fn start(place: &Place, part: &str, program: &Path, arguments: &[String]) ->
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
-        // Control-C in the terminal is for us alone.
+        // Ctrl-C in the terminal must reach only xtask.
         .process_group(0)
         .spawn()
         .with_context(|| format!("cannot start {}", program.display()))?;
@@ -83,7 +83,7 @@ fn environments() -> Result<Vec<(Pid, Vec<u8>)>> {
         let entry = entry?;
         let name = entry.file_name();
         let pid = name.to_str().and_then(|name| name.parse().ok());
-        // It may have ended, or belong to somebody else.
+        // It may have exited, or belong to another user.
         if let Some(pid) = pid.and_then(Pid::from_raw)
             && let Ok(environment) = std::fs::read(entry.path().join("environ"))
         {
@@ -108,7 +108,7 @@ fn part(environment: &[u8], mark: &str) -> Option<String> {
     Some(String::from_utf8_lossy(part).into_owned())
 }
 
-/// Kills what `list` finds until it finds nothing any more: a process may have been starting another.
+/// Kills what `list` finds until it is empty, because a process may have been starting another.
 pub fn kill_all(list: impl Fn() -> Result<Vec<Pid>>) -> Result<()> {
     let end = Instant::now() + Duration::from_secs(20);
     loop {

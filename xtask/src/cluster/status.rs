@@ -1,4 +1,4 @@
-//! What runs, asked of the kernel, and what Kubernetes says of its nodes.
+//! `cluster status`: the running processes and the nodes' state in Kubernetes.
 
 use std::path::Path;
 
@@ -21,7 +21,7 @@ const HOST: [&str; 6] = [
 ];
 const NODE: [&str; 3] = ["containerd", "kubelet", "proxy"];
 
-/// Whether everything of a node runs.
+/// Whether all components of a node are running.
 pub fn is_whole(place: &Place, node: Node) -> Result<bool> {
     let running = process::running(place)?;
     let mut parts = NODE.map(|part| format!("{node}/{part}")).into_iter();

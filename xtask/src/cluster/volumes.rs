@@ -1,5 +1,5 @@
-//! The volume provisioner: a folder per claim of its class, which moves with its pod as network storage does, and
-//! grows when the claim does. It is to `Provisioner` what the external provisioner and resizer are to a driver.
+//! The volume provisioner and resizer: one host folder per claim of its class. Like network storage, a volume follows its pod to
+//! any node, and it can be expanded.
 
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -12,11 +12,11 @@ use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// The class that stands for it, the default one.
+/// Its StorageClass, which is the default.
 pub const CLASS: &str = "quorate";
 const PROVISIONER: &str = "quorate.dev/folder";
 
-/// What runs in the background: told by two watches, it acts by kubectl.
+/// The background provisioner. It watches claims and volumes, and acts through kubectl.
 #[derive(Debug, clap::Args)]
 pub struct Provision {
     kubectl: PathBuf,
@@ -24,14 +24,14 @@ pub struct Provision {
     state: PathBuf,
 }
 
-/// What a claim or a volume calls for.
+/// The action that a claim or volume needs.
 #[derive(Debug, PartialEq)]
 enum Act {
     /// A volume for a new claim.
     Make,
-    /// Room of this size.
+    /// Expand the volume to this size.
     Grow(String),
-    /// Nobody's any more.
+    /// Delete a released volume.
     Remove,
 }
 
@@ -66,7 +66,7 @@ impl Provision {
                 std::fs::create_dir_all(folder)?;
                 // Members are not root, and fsGroup does not apply to a host's folder.
                 std::fs::set_permissions(folder, PermissionsExt::from_mode(0o777))?;
-                // It may be there: a claim is seen Pending until its volume is bound.
+                // The volume may already exist: a claim stays Pending until it is bound.
                 self.kubectl_with(&["apply", "--server-side", "-f", "-"], &volume)
             }
             Act::Grow(size) => {
@@ -121,7 +121,7 @@ impl Provision {
     }
 }
 
-/// Sends what there is of a kind, and then what changes, over and over.
+/// Lists and then watches a kind, restarting forever.
 fn watch(mut kubectl: Command, kind: &str, changed: &mpsc::Sender<Value>) {
     kubectl
         .args(["get", kind, "-A", "--watch", "-o", "json"])
@@ -160,7 +160,7 @@ fn decide(object: &Value) -> Option<Act> {
     let asked = &spec["resources"]["requests"]["storage"];
     match status["phase"].as_str()? {
         "Pending" if spec["volumeName"].is_null() => Some(Act::Make),
-        // The API server refuses less than there is, and writes both in one way.
+        // The API server rejects shrinking and canonicalizes both quantities, so a difference means growth.
         "Bound" if *asked != status["capacity"]["storage"] => {
             Some(Act::Grow(asked.as_str()?.into()))
         }
@@ -192,7 +192,7 @@ fn volume(claim: &Value, volumes: &Path) -> Value {
     })
 }
 
-/// The objects without which it and CoreDNS could do nothing.
+/// The objects that the provisioner and CoreDNS need.
 pub fn objects() -> Value {
     let role = |name: &str, rules: Value| json!({"apiVersion": "rbac.authorization.k8s.io/v1", "kind": "ClusterRole", "metadata": {"name": name}, "rules": rules});
     let binding = |name: &str| {

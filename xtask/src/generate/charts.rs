@@ -1,5 +1,5 @@
-//! The charts. What examples/operator.yaml does charts/quorate does: it has the same objects, with an expression wherever a user
-//! may set something, and what stands there otherwise as its default.
+//! Generates the Helm charts. charts/quorate has the objects of examples/operator.yaml, with a template expression wherever a
+//! user can set a value. The example's value becomes the default.
 
 mod settings;
 
@@ -22,7 +22,7 @@ const OPERATOR: &str = "charts/quorate";
 const DEFAULTS: &str = "{{- include \"quorate.defaults\" . }}\n";
 const DEFINITIONS: &str = "charts/quorate-crds";
 
-/// The operator's chart, of the objects that examples/operator.yaml has. Its notes and what else is not of them is written by hand.
+/// The operator's chart, from the objects of examples/operator.yaml. Its notes and helpers are written by hand.
 pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files> {
     let mut objects = objects.to_vec();
     let deployment = objects.iter_mut().find(|it| it["kind"] == "Deployment");
@@ -35,7 +35,7 @@ pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files>
     let mut all = format!("{DEFAULTS}{{{{- include \"quorate.refuseOverlap\" . }}}}\n");
     for object in &objects {
         all += &match object["kind"].as_str() {
-            // `helm install --create-namespace` makes it, or whoever installs.
+            // `helm install --create-namespace` or the user creates it.
             Some("Namespace") => continue,
             Some("ClusterRoleBinding") => {
                 let (every, one) = (document(object)?, document(&in_one_namespace(object))?);
@@ -46,14 +46,14 @@ pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files>
             _ => document(object)?,
         };
     }
-    // Whoever has the Prometheus operator wants both.
+    // With the Prometheus Operator, both are needed.
     let followed = document(&monitor(kinds))? + &link_runbooks(&document(&rules())?);
     let files = [
         (
             "Chart.yaml",
             chart(
                 "quorate",
-                "The Quorate operator: hard distributed systems as Kubernetes resources",
+                "The Quorate operator: distributed systems as Kubernetes resources",
                 mark,
             )?,
         ),
@@ -78,17 +78,17 @@ pub fn operator(objects: &[Value], kinds: Registry, mark: &str) -> Result<Files>
     Ok(under(OPERATOR, files))
 }
 
-/// The definitions' chart. They are templates, since what lies in a chart's folder `crds` is never upgraded.
+/// The CRD chart. The CRDs are templates, because Helm never upgrades a chart's `crds` folder.
 pub fn definitions(definitions: &[CustomResourceDefinition], mark: &str) -> Result<Files> {
     let about =
-        "The definitions of Quorate's resources: they are upgraded with it, and stay when it goes";
+        "Quorate's CRDs. They are upgraded with this chart and kept when it is uninstalled";
     let mut files = under(
         DEFINITIONS,
         [("Chart.yaml", chart("quorate-crds", about, mark)?)],
     );
     for definition in definitions {
         let mut definition = serde_json::to_value(definition)?;
-        // With a definition its resources would go, and with them what they own.
+        // Deleting a CRD would delete its resources and everything that they own.
         definition["metadata"]["annotations"]["helm.sh/resource-policy"] = json!("keep");
         let name = definition["metadata"]["name"].as_str();
         let name = name.context("a definition has a name")?;
@@ -98,7 +98,7 @@ pub fn definitions(definitions: &[CustomResourceDefinition], mark: &str) -> Resu
     Ok(files)
 }
 
-/// The place of a dashboard, which a ConfigMap can only be made of inside the chart.
+/// The path of a dashboard. It must be inside the chart to become a ConfigMap.
 pub fn dashboard(name: &str) -> PathBuf {
     format!("{OPERATOR}/dashboards/{name}.json").into()
 }
@@ -113,13 +113,13 @@ fn chart(name: &str, about: &str, mark: &str) -> Result<String> {
     let chart = json!({
         "apiVersion": "v2", "type": "application", "name": name, "description": about,
         "version": version, "appVersion": version,
-        // Since then the API server knows policies of admission.
+        // The first version with ValidatingAdmissionPolicy.
         "kubeVersion": ">=1.30.0-0",
     });
     Ok(format!("# {mark}\n{}", serde_saphyr::to_string(&chart)?))
 }
 
-/// With a comment that helm leaves out: one of YAML would be an object of no kind.
+/// Adds the header as a Helm comment. A YAML comment would render as an object without a kind.
 fn template(documents: &str, mark: &str) -> String {
     format!("{{{{- /* {mark} */}}}}\n{documents}")
 }
@@ -129,9 +129,9 @@ fn document(object: &Value) -> Result<String> {
     let text = serde_saphyr::to_string(object)?;
     ensure!(
         !text.contains("{{"),
-        "helm would take this for its own: {text}"
+        "helm would parse this as a template: {text}"
     );
-    // In quotes where it is all of a field, for a name may look like a number.
+    // Quoted where it is the whole value, because a name may look like a number.
     let field = format!("namespace: {NAMESPACE}\n");
     let text = text.replace(&field, "namespace: {{ quote .Release.Namespace }}\n");
     let text = text.replace(NAMESPACE, "{{ .Release.Namespace }}");
@@ -169,7 +169,7 @@ fn link_runbooks(rules: &str) -> String {
     lines.collect()
 }
 
-/// The operator's rights where it works on one namespace alone.
+/// The operator's role binding when it watches one namespace.
 fn in_one_namespace(binding: &Value) -> Value {
     let mut binding = binding.clone();
     binding["kind"] = json!("RoleBinding");
@@ -177,7 +177,7 @@ fn in_one_namespace(binding: &Value) -> Value {
     binding
 }
 
-/// `helm test`: the operator's own program looks whether there is all that it needs, with the operator's rights.
+/// `helm test`: runs the operator's `--check` with its ServiceAccount.
 fn check(deployment: &Value) -> Result<Value> {
     let mut spec = deployment["spec"]["template"]["spec"].clone();
     let fields = spec.as_object_mut().context("pods have a spec")?;
@@ -202,7 +202,7 @@ fn check(deployment: &Value) -> Result<Value> {
     }))
 }
 
-/// Every pod of ours tells its metrics at its port `health`: one object finds the operator and the members that it manages.
+/// One PodMonitor for the operator and all members, which serve metrics on their `health` port.
 fn monitor(kinds: Registry) -> Value {
     let members = kinds.iter().map(|kind| kind.marks().app);
     let pods: Vec<_> = std::iter::once(NAME).chain(members).collect();
@@ -214,7 +214,7 @@ fn monitor(kinds: Registry) -> Value {
             "selector": { "matchExpressions": [{ "key": "app.kubernetes.io/name", "operator": "In", "values": pods }] },
             "podMetricsEndpoints": [{
                 "port": "health",
-                // By it an upgrade's members are told from the others.
+                // This label separates an upgrade's canaries from the other members.
                 "relabelings": [{
                     "sourceLabels": ["__meta_kubernetes_pod_label_controller_revision_hash"], "targetLabel": REVISION,
                 }],
@@ -223,7 +223,7 @@ fn monitor(kinds: Registry) -> Value {
     })
 }
 
-/// The operator's own alerts. Those of resources it applies itself.
+/// The operator's own alerts. It applies each resource's rules itself.
 fn rules() -> Value {
     json!({
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PrometheusRule",

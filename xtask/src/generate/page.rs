@@ -160,7 +160,7 @@ fn describe(schema: &JSONSchemaProps) -> String {
     text
 }
 
-/// The rules of the schema, in the words that a refusal has.
+/// Lists the schema's validation rules by their error messages.
 fn rules(page: &mut String, schema: &JSONSchemaProps) -> Result<()> {
     let (mut always, mut changes) = (Vec::new(), Vec::new());
     collect(schema, &mut always, &mut changes);

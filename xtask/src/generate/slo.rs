@@ -1,4 +1,4 @@
-//! What a resource promises, as files of Prometheus.
+//! Generates a resource's Prometheus rules, rule tests and dashboard.
 
 use anyhow::Result;
 use quorate_plan::slo::{Dashboard, Slo};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 /// Reads a resource of a kind, as YAML.
 pub fn of(kind: &dyn AnyKind, resource: &str) -> Result<Slo> {
     let mut resource: Value = serde_saphyr::from_str(resource)?;
-    // Each host gives one of its own, and no rule holds it.
+    // Each host supplies its own value, and no rule contains it.
     resource["metadata"]["uid"] = json!("none");
     let env = Env {
         cluster_domain: "cluster.local".into(),
@@ -30,7 +30,7 @@ pub fn files(slo: &Slo, name: &str, mark: &str) -> Result<[(String, String); 2]>
     ])
 }
 
-/// A dashboard as a file. It has no comments, but a description, which comes first.
+/// A dashboard as JSON. JSON has no comments, so the header is its description, which comes first.
 pub fn dashboard(dashboard: &Dashboard) -> Result<String> {
     Ok(serde_json::to_string_pretty(dashboard)? + "\n")
 }

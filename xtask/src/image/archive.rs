@@ -8,7 +8,7 @@ use quorate_plan::USER;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-/// Where programs lie.
+/// The directory of the binaries.
 pub const PROGRAMS: &str = "/usr/local/bin";
 
 /// An image. It never runs as root.
@@ -16,18 +16,18 @@ pub const PROGRAMS: &str = "/usr/local/bin";
 pub struct Image {
     /// As `quorate.local/quorate:dev`.
     pub name: String,
-    /// What it starts unless it is told; nothing, when it must be told.
+    /// The default command; empty if the pod must specify one.
     pub entrypoint: Vec<String>,
-    /// Variables as `NAME=VALUE`, beside the PATH.
+    /// Environment variables as `NAME=VALUE`, in addition to PATH.
     pub env: Vec<String>,
-    /// Files that change together lie in one layer: images share the layers that are the same.
+    /// Files that change together share a layer, so that images can share unchanged layers.
     pub layers: Vec<Vec<File>>,
 }
 
 /// A file of an image, owned by root.
 #[derive(Clone, Debug)]
 pub struct File {
-    /// From the image's root on.
+    /// Its absolute path in the image.
     pub path: PathBuf,
     /// Its permissions.
     pub mode: u32,
@@ -81,7 +81,7 @@ fn tar_of(files: &[File]) -> Result<Vec<u8>> {
             .with_context(|| format!("{} is no absolute path", path.display()))?
             .into())
     };
-    // By themselves, or whoever unpacks it chooses their permissions.
+    // Directories get explicit entries, or the extractor would choose their permissions.
     let folders: BTreeSet<&Path> = files
         .iter()
         .flat_map(|file| file.path.ancestors().skip(1))
@@ -110,7 +110,7 @@ pub fn append(
     Ok(archive.append_data(&mut header, path, data)?)
 }
 
-/// Of root, and without a time.
+/// A header with owner root and no timestamp.
 fn header(mode: u32) -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_mode(mode);

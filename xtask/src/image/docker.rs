@@ -1,4 +1,4 @@
-//! The Dockerfile and kind-config.yaml, held against what they repeat: they must be right where there is no Docker too.
+//! Checks the Dockerfile and kind-config.yaml against the values that they repeat, without needing Docker.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -23,10 +23,10 @@ use crate::cluster;
 use crate::say::say;
 use crate::shipped::{self, Profile};
 
-/// The name under which the examples ask for it.
+/// The image name that the examples use.
 pub const NAME: &str = "quorate.local/quorate:dev";
 
-/// What to make.
+/// Options of `cargo xtask image`.
 #[derive(Debug, clap::Args)]
 pub struct Make {
     /// The image's name.
@@ -35,25 +35,25 @@ pub struct Make {
     /// The cargo profile of the binaries.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// Takes this file for a binary: an image that a test breaks.
+    /// Use this file in place of a binary, for tests of broken images.
     #[arg(long, value_name = "BINARY=PATH", value_parser = replacement)]
     bin: Vec<(String, PathBuf)>,
-    /// Leaves out the binaries that --bin does not name: it is loaded in a fraction of the time.
+    /// Include only the binaries that --bin names, which loads much faster.
     #[arg(long, requires = "bin")]
     alone: bool,
-    /// Sets a variable for what runs in it.
+    /// Set an environment variable in the image.
     #[arg(long, value_name = "NAME=VALUE")]
     env: Vec<String>,
-    /// Takes the binaries as they lie there, and does not build them.
+    /// Use the existing binaries without building.
     #[arg(long)]
     no_build: bool,
-    /// Makes the archive, and does not load it into the nodes of the running cluster.
+    /// Write the archive without loading it into the running cluster.
     #[arg(long)]
     no_load: bool,
-    /// Where the archive goes, which `docker load` takes too; beside the binaries unless you say.
+    /// Path of the archive, which `docker load` also accepts. Defaults to the binaries' folder.
     #[arg(long, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Lays the image's files out in this new folder, and makes no archive: for the Dockerfile.
+    /// Write the image's files to this new folder instead of an archive, for the Dockerfile.
     #[arg(long, value_name = "FOLDER", conflicts_with_all = ["output", "tag"])]
     directory: Option<PathBuf>,
 }
@@ -111,7 +111,7 @@ impl Make {
         Ok(path)
     }
 
-    /// A layer of what all binaries need, and one for each.
+    /// One shared base layer, and one layer per binary.
     fn image(&self, workspace: &Metadata) -> Result<Image> {
         let binaries = shipped::binaries(workspace)?;
         for (name, _) in &self.bin {
@@ -153,7 +153,7 @@ impl Make {
         }
         Ok(Image {
             name: self.tag.clone(),
-            // Each pod says which of the binaries it is.
+            // Each pod specifies its binary.
             entrypoint: Vec::new(),
             env: self.env.clone(),
             layers,
@@ -205,7 +205,7 @@ mod tests {
         line.make.image(&crate::workspace()?)
     }
 
-    /// This test's own program, in place of every binary: so that none must have been built.
+    /// Uses this test binary in place of every binary, so that nothing needs building.
     fn replaced() -> Vec<String> {
         let program = std::env::current_exe().unwrap();
         let names = shipped::binaries(&crate::workspace().unwrap()).unwrap();

@@ -7,8 +7,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::tool;
 
-/// The program without debug information, which is three quarters of it. The names of functions stay, for whoever
-/// reads the trace of a crash.
+/// The program without debug information, which is three quarters of its size. Symbols are kept for backtraces.
 pub fn stripped(program: &Path) -> Result<Vec<u8>> {
     let folder = tempfile::tempdir()?;
     let to = folder.path().join("stripped");
@@ -29,13 +28,13 @@ pub fn libraries(program: &Path) -> Result<BTreeSet<PathBuf>> {
     }
 }
 
-/// Lines `NAME => PATH (ADDRESS)`; the loader has its path for a name, and what the kernel brings has none.
+/// Parses ldd's `NAME => PATH (ADDRESS)` lines. The loader has only a path, and the vDSO has none.
 fn parse(listed: &str) -> Result<BTreeSet<PathBuf>> {
     let mut found = BTreeSet::new();
     for line in listed.lines().map(str::trim) {
         let (name, place) = line.split_once(" => ").unwrap_or((line, line));
         if place.starts_with("not found") {
-            bail!("{name} is nowhere: please install the package that has it");
+            bail!("{name} was not found: install the package that provides it");
         }
         let path = place.split(" (").next().unwrap_or_default();
         if path.starts_with('/') {

@@ -1,11 +1,11 @@
-//! Changes that nothing sees, and why: a person has looked at each.
+//! The reviewed list of mutants that no test detects, with reasons.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-/// Where they stand, below the reason that a line beginning with `#` gives.
+/// The list. Each entry follows a reason on a line that starts with `#`.
 pub const FILE: &str = "lab/sim/mutants.txt";
 
 /// Their names.

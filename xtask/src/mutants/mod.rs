@@ -1,5 +1,5 @@
-//! `cargo xtask mutants`: small changes of what the simulators run, each of which a simulation must see, or else a test of the
-//! crate. What none sees shows a check or a fault that is missing.
+//! `cargo xtask mutants`: mutation testing of the simulated code. A simulation or the crate's tests must detect each mutant; a
+//! survivor shows a missing check or fault.
 
 mod known;
 mod sites;
@@ -18,8 +18,8 @@ use crate::soak::bounded::{self, Ended};
 use crate::tool;
 use sites::Site;
 
-/// Crates, what is changed in them, and the worlds that must see it. Tests are no subject, nor is how objects are built: that
-/// is held against golden files.
+/// The mutated crates and folders, and the worlds that must detect the mutants. Tests and object builders are excluded; golden
+/// files cover the builders.
 static SUBJECTS: [Subject; 4] = [
     Subject {
         package: "workloads/common/raft",
@@ -43,19 +43,19 @@ static SUBJECTS: [Subject; 4] = [
     },
 ];
 
-/// A simulation begins no other seed after so long.
+/// A simulation starts no new seed after this long.
 const LONGEST: Duration = Duration::from_mins(1);
 
-/// A seed may always take so long: the machine has other things to do as well.
+/// The minimum timeout of a seed, which allows for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The tests of a crate may take so long.
+/// The timeout of a crate's tests.
 const TESTS: Duration = Duration::from_mins(2);
 
-/// Of so many changes one may be missed: a sample holds what nobody has looked at yet.
+/// One in this many mutants may survive, because a sample includes unreviewed ones.
 const ONE_MISSED_OF: usize = 10;
 
-/// Memory that a simulation may take, in bytes: some changes let queues grow for ever.
+/// A simulation's memory limit in bytes. Some mutants make queues grow without bound.
 const MEMORY: &str = "4294967296";
 
 struct Subject {
@@ -64,25 +64,25 @@ struct Subject {
     worlds: &'static [&'static str],
 }
 
-/// What to try.
+/// Options of `cargo xtask mutants`.
 #[derive(Debug, clap::Args)]
 pub struct Mutants {
-    /// How many are tried.
+    /// Number of mutants to try.
     #[arg(long, default_value_t = 60)]
     sample: usize,
-    /// Which these are: with the same word always the same. That of the commit that is checked out, unless you say another.
+    /// Selects the sample deterministically. Defaults to the current commit.
     #[arg(long)]
     seed: Option<String>,
-    /// Begins no other change after so many minutes.
+    /// Start no new mutant after this many minutes.
     #[arg(long, default_value_t = 25)]
     minutes: u64,
-    /// How many seeds a simulation has to see a change, or a minute.
+    /// Seeds that a simulation runs per mutant, for at most a minute.
     #[arg(long, default_value_t = 500)]
     seeds: u64,
-    /// Only those whose name holds this.
+    /// Only mutants whose name contains this text.
     #[arg(long, default_value = "")]
     only: String,
-    /// Only tells what they are, in their order.
+    /// Only list the mutants, in order.
     #[arg(long)]
     list: bool,
 }
@@ -94,7 +94,7 @@ struct Mutant {
 }
 
 impl Mutants {
-    /// Tries one after the other until the time is over.
+    /// Tries the mutants in order until the time is up.
     pub fn run(&self, root: &Path) -> Result<()> {
         let known = known::read(root)?;
         let tree = crate::target_folder()?.join("mutants/tree");
@@ -113,7 +113,7 @@ impl Mutants {
         }
         ensure!(
             gone.is_empty(),
-            "{}: no such change is there: {gone:#?}",
+            "{}: these mutants no longer exist: {gone:#?}",
             known::FILE
         );
         mutants.truncate(self.sample);
@@ -124,10 +124,10 @@ impl Mutants {
             let begun = Instant::now();
             let ended = self
                 .simulate(&simulator, world, usize::MAX, LONGEST)
-                .with_context(|| format!("without a change the world {world} does not hold"))?;
+                .with_context(|| format!("the world {world} fails without a mutant"))?;
             ensure!(
                 ended == Ended::Itself,
-                "without a change the world {world} hangs"
+                "the world {world} hangs without a mutant"
             );
             let taken = begun.elapsed();
             say(format!(
@@ -190,8 +190,8 @@ impl Mutants {
         Ok(())
     }
 
-    /// Runs a world that takes so long without a change: an error when it sees something, and ended by us when one seed
-    /// takes longer than all of them do without a change.
+    /// Runs a world with a mutant. An error means that it detected the mutant. It is killed if one seed takes longer than the
+    /// whole baseline run.
     fn simulate(
         &self,
         simulator: &Path,
@@ -215,7 +215,7 @@ impl Mutants {
     }
 }
 
-/// Copies the workspace, with all changes woven in.
+/// Copies the workspace with all mutants compiled in.
 fn write(root: &Path, tree: &Path) -> Result<Vec<Mutant>> {
     let root_name = root.to_str().context("a path in UTF-8")?;
     let arguments = [
@@ -231,7 +231,7 @@ fn write(root: &Path, tree: &Path) -> Result<Vec<Mutant>> {
     let mut mutants = Vec::new();
     for file in files.split_terminator('\0') {
         let Ok(mut content) = std::fs::read(root.join(file)) else {
-            // It was deleted, and no commit says so yet.
+            // Deleted, but not committed yet.
             continue;
         };
         let subject = SUBJECTS
@@ -261,7 +261,7 @@ fn write(root: &Path, tree: &Path) -> Result<Vec<Mutant>> {
             content = text.into_bytes();
         }
         let path = tree.join(file);
-        // What is as it was need not be compiled again.
+        // Unchanged files are not rewritten, so they are not recompiled.
         if std::fs::read(&path).ok().as_ref() != Some(&content) {
             std::fs::create_dir_all(path.parent().context("a file's folder")?)?;
             std::fs::write(&path, content)?;
@@ -271,7 +271,7 @@ fn write(root: &Path, tree: &Path) -> Result<Vec<Mutant>> {
     Ok(mutants)
 }
 
-/// Tells a change from all others for as long as its lines stay as they are.
+/// A mutant's name, which is stable while its lines are unchanged.
 fn name(file: &str, source: &str, site: &Site) -> String {
     let short = |text: &str| {
         let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -294,8 +294,7 @@ fn head(root: &Path) -> Result<String> {
     Ok(head.trim().to_owned())
 }
 
-/// cargo, for the changed workspace, with what it builds in a folder of its own: its crates have the names and hashes of ours,
-/// and would be taken for them later.
+/// cargo for the mutated workspace. It needs its own target folder, because its crates have the same names and hashes as ours.
 fn cargo(tree: &Path) -> Command {
     let mut cargo = tool::cargo(tree);
     cargo.env("CARGO_TARGET_DIR", built(tree));

@@ -1,4 +1,4 @@
-//! Where a source can be changed a little: conditions, comparisons, steps by one, and statements that only act.
+//! Finds mutation sites: conditions, comparisons, off-by-one steps and side-effect statements.
 
 use std::ops::Range;
 
@@ -7,18 +7,18 @@ use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 use syn::{Attribute, BinOp, Expr, ExprBinary, ExprLit, Lit, Stmt, UnOp};
 
-/// One small change of a source.
+/// One mutation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Site {
-    /// What is changed, in bytes of the source.
+    /// The byte range to replace.
     pub range: Range<usize>,
-    /// What stands there instead; nothing where a statement is left out.
+    /// The replacement; `None` deletes a statement.
     pub instead: Option<String>,
     /// The function that it is in.
     pub function: String,
 }
 
-/// All of a source, but for tests and what is computed when it is compiled.
+/// All mutation sites of a source, except in tests and constants.
 pub fn sites(source: &str) -> Result<Vec<Site>> {
     let mut finder = Finder {
         source,
@@ -62,7 +62,7 @@ impl Finder<'_> {
     }
 }
 
-/// Whether a condition has a `let` in it, which no parentheses may hold.
+/// Whether a condition contains a `let`, which cannot be parenthesized.
 fn binds(condition: &Expr) -> bool {
     match condition {
         Expr::Let(_) => true,
@@ -71,7 +71,7 @@ fn binds(condition: &Expr) -> bool {
     }
 }
 
-/// Whether it is a planted bug, which is hunted by its name.
+/// Whether it guards a planted bug. Those are tested separately, by name.
 fn is_planted(condition: &Expr) -> bool {
     match condition {
         Expr::Macro(found) => found.mac.path.is_ident("planted"),
@@ -89,12 +89,12 @@ fn is_one(expression: &Expr) -> bool {
     matches!(expression, Expr::Lit(ExprLit { lit: Lit::Int(number), .. }) if number.base10_digits() == "1")
 }
 
-/// Whether a statement does something, and nothing is made of its value.
+/// Whether a statement runs only for its side effect.
 fn only_acts(expression: &Expr) -> bool {
     match expression {
         Expr::Call(_) | Expr::MethodCall(_) => true,
         Expr::Try(tried) => only_acts(&tried.expr),
-        // A name may get its first value there.
+        // It may be a variable's initialization.
         Expr::Assign(assigned) => !matches!(*assigned.left, Expr::Path(_) | Expr::Tuple(_)),
         Expr::Binary(both) => matches!(
             both.op,

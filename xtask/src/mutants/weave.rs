@@ -1,14 +1,13 @@
-//! All changes in one build: each stands beside what it changes, and the process's environment says which one is in
-//! force. So the simulator is compiled once, not once per change.
+//! Mutant schemata: all mutants are compiled into one build, and an environment variable selects the active one.
 
 use std::collections::BTreeMap;
 
 use super::sites::Site;
 
-/// By this variable a process is told the number of its change.
+/// The variable that holds the active mutant's number.
 pub const CHOSEN: &str = "QUORATE_MUTANT";
 
-/// What every changed crate gets: it asks for the number once.
+/// The module added to every mutated crate. It reads the variable once.
 pub const CHOICE: &str = r#"
 mod mutant {
     static CHOSEN: std::sync::LazyLock<usize> = std::sync::LazyLock::new(|| {
@@ -25,7 +24,7 @@ mod mutant {
 /// The source with its changes, which are numbered from `first` on.
 pub fn weave(source: &str, sites: &[Site], first: usize) -> String {
     let mut order: Vec<(usize, &Site)> = (first..).zip(sites).collect();
-    // What holds another begins before it, and ends after it.
+    // An enclosing site opens before the sites inside it, and closes after them.
     order.sort_by_key(|(number, site)| {
         (site.range.start, std::cmp::Reverse(site.range.end), *number)
     });

@@ -1,4 +1,4 @@
-//! A command that is ended, with all that it has started, when its time is over.
+//! Runs a command with a timeout that also kills its descendants.
 
 use std::process::Command;
 use std::time::Duration;
@@ -7,20 +7,19 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cluster::process;
 
-/// How a command came to its end.
+/// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ended {
-    /// By itself, and well.
+    /// It exited successfully.
     Itself,
-    /// Its time was over.
+    /// It timed out.
     ByUs,
 }
 
-/// Runs a command to its end, or until its time is over. It stays in the terminal's process group, so that Control-C ends it
-/// as it ends us.
+/// Runs a command until it exits or times out. It stays in the terminal's process group, so Ctrl-C reaches it.
 pub fn run(mut command: Command, is_over: impl Fn() -> bool) -> Result<Ended> {
-    // What it starts is known by this folder, members too, whose environment is not that of who started them: they are told
-    // of files in it.
+    // Descendants are identified by this folder in their environment. Members do not inherit the environment, but theirs has
+    // paths into the folder.
     let folder = tempfile::Builder::new().prefix("soak-").tempdir()?;
     let path = folder.path().display().to_string();
     let mut child = command

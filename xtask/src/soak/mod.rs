@@ -1,5 +1,4 @@
-//! `cargo xtask soak`: what takes hours, in parts that can be run by themselves. What has passed for a commit is not run
-//! again.
+//! `cargo xtask soak`: the long-running tests, in parts that can run separately. Parts that have passed for a commit are skipped.
 
 pub mod bounded;
 mod parts;
@@ -21,28 +20,28 @@ use bounded::Ended;
 use parts::{PARTS, Part, Step};
 use passed::Passed;
 
-/// How many cases a property is tried with.
+/// Number of cases per property test.
 const CASES: &str = "200000";
 
-/// How long a part may take. Beyond it something hangs, or the part is to be split.
+/// The timeout of a part. A part that exceeds it hangs or should be split.
 const PART: Duration = Duration::from_mins(40);
 
 /// What to run.
 #[derive(Debug, clap::Args)]
 pub struct Soak {
-    /// The parts; all of them unless you say.
+    /// The parts to run; all by default.
     #[arg(value_name = "PART", value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,
-    /// Runs what has passed for this commit too.
+    /// Also run parts that have passed for this commit.
     #[arg(long)]
     again: bool,
-    /// Only tells what the parts are.
+    /// Only list the parts.
     #[arg(long)]
     list: bool,
 }
 
 impl Soak {
-    /// Runs the parts one after the other, whatever becomes of each, and ends in a table.
+    /// Runs the parts in order, continues after failures, and prints a summary table.
     pub fn run(&self, root: &Path) -> Result<()> {
         let mut chosen = PARTS.iter().filter(|part| self.is_chosen(part));
         if self.list {
@@ -50,7 +49,7 @@ impl Soak {
         }
         let commit = commit(root)?;
         if commit.is_none() {
-            say("there are changes that no commit has: what passes is not kept")?;
+            say("there are uncommitted changes: results are not recorded")?;
         }
         let mut passed = Passed::read(commit.as_deref())?;
         let mut table = vec![row("PART", "RESULT", "SECONDS")];
@@ -97,17 +96,17 @@ fn soak(root: &Path, part: &Part) -> Result<()> {
     let end = Instant::now() + PART;
     for step in part.steps {
         for mut command in commands(root, step)? {
-            // The tests ask for the one, proptest for the other.
+            // Our tests read one variable, and proptest the other.
             command
                 .env("QUORATE_SOAK", "1")
                 .env("PROPTEST_CASES", CASES);
             let words = format!("{command:?}");
             if bounded::run(command, || Instant::now() > end)? == Ended::ByUs {
-                // A test that is ended does not take its cluster down, and no other could start one.
+                // A killed test leaves its cluster running, which would block the next one.
                 if step.is_on_kubernetes() {
                     Cluster::Down.run(|| Ok(root.into()))?;
                 }
-                bail!("{words} was ended: the part's time is over");
+                bail!("{words} was killed: the part timed out");
             }
         }
     }
@@ -143,7 +142,7 @@ fn simulator(root: &Path, arguments: &[&str]) -> Result<Command> {
     Ok(simulator)
 }
 
-/// The commit that is checked out, if nothing differs from it.
+/// The current commit, if the working tree is clean.
 fn commit(root: &Path) -> Result<Option<String>> {
     let root = root.to_str().context("a path in UTF-8")?;
     let git = |arguments: &[&str]| tool::run("git", &[&["-C", root], arguments].concat());

@@ -11,14 +11,14 @@ pub struct Part {
     pub steps: &'static [Step],
 }
 
-/// What a part does, one after the other.
+/// One step of a part.
 #[derive(Clone, Copy, Debug)]
 pub enum Step {
-    /// A run of cargo: what it is to do, and what comes after `--`.
+    /// A cargo run: its arguments, and those after `--`.
     Cargo(&'static [&'static str], &'static [&'static str]),
     /// The simulator builds and runs; cargo's own `run` takes no `--workspace`.
     Simulate(&'static [&'static str]),
-    /// The same, of a build that has the planted bugs.
+    /// The same, with planted bugs compiled in.
     Hunt(&'static [&'static str]),
 }
 use Step::{Cargo, Hunt, Simulate};
@@ -66,11 +66,11 @@ const BINARIES: Step = Cargo(
 );
 const VARIANTS: Step = Cargo(&["xtask", "variants"], &[]);
 
-/// All of them, the cheapest to fail first. A name after `--` is a test's, or begins or ends those of several.
+/// All parts, the fastest to fail first. A name after `--` is a test's name, or a prefix or suffix of several.
 pub const PARTS: &[Part] = &[
     Part {
         name: "forms",
-        about: "files for Grafana and Kubernetes, held against what these publish about their form",
+        about: "generated Grafana and Kubernetes files match the published schemas",
         steps: &[Cargo(
             UNITS,
             &[
@@ -133,7 +133,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "hunts",
-        about: "every bug planted in these is found, without knowing where",
+        about: "every bug planted in these is found without a recorded seed",
         steps: &[
             Hunt(&["raft", "--seeds", "10000", "--plant", "all"]),
             Hunt(&["operator", "--seeds", "40000", "--plant", "all"]),
@@ -158,7 +158,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "limits",
-        about: "10,000 seeds of members that keep limits together, and every bug planted in them",
+        about: "10,000 seeds of rate limiter clusters, and every bug planted in them",
         steps: &[
             Simulate(&["limits", "--seeds", "10000"]),
             Hunt(&["limits", "--seeds", "20000", "--plant", "all"]),
@@ -174,12 +174,12 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "mutants",
-        about: "small changes of what the simulators run are seen by them, or known to be invisible: a sample",
+        about: "a sample of mutants is detected by the simulations, or listed as undetectable",
         steps: &[Cargo(&["xtask", "mutants"], &[])],
     },
     Part {
         name: "hostile",
-        about: "mutated and random bytes in bulk for whatever reads from a socket or a disk",
+        about: "fuzzing of everything that reads from a socket or a disk",
         steps: &[Cargo(
             UNITS,
             &[
@@ -236,7 +236,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "memory",
-        about: "members of a cache under seven loads for half an hour: none takes more than it was given",
+        about: "cache members under seven loads for half an hour: none exceeds its memory limit",
         steps: &[
             BINARIES,
             Cargo(
@@ -250,7 +250,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "demonstrations",
-        about: "each of `quorate demo`, as long as people see it",
+        about: "every `quorate demo`, at full length",
         steps: &[
             BINARIES,
             Cargo(
@@ -323,7 +323,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "analyses",
-        about: "the same builds on Kubernetes, judged by Argo Rollouts and Prometheus",
+        about: "the same builds on Kubernetes, analysed by Argo Rollouts and Prometheus",
         steps: &[
             BINARIES,
             VARIANTS,
@@ -370,7 +370,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "kills",
-        about: "the operator killed three times in each of its acts, on three nodes",
+        about: "the operator killed three times in each of its actions, on three nodes",
         steps: &[
             BINARIES,
             VARIANTS,

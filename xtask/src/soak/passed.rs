@@ -1,4 +1,4 @@
-//! What has passed for a commit, in the cache: a line `PART SECONDS` each.
+//! The cache of parts that have passed for a commit, one `PART SECONDS` line each.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 /// The parts that have passed, and how many seconds each took.
 #[derive(Debug, Default)]
 pub struct Passed {
-    /// None where the sources are no commit's: nothing is kept of those.
+    /// `None` with uncommitted changes, for which nothing is recorded.
     file: Option<PathBuf>,
     parts: BTreeMap<String, u64>,
 }
@@ -33,7 +33,7 @@ impl Passed {
         self.parts.get(part).copied()
     }
 
-    /// A part has passed.
+    /// Records that a part has passed.
     pub fn add(&mut self, part: &str, seconds: u64) -> Result<()> {
         self.parts.insert(part.to_owned(), seconds);
         let Some(file) = &self.file else {

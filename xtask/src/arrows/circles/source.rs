@@ -1,20 +1,20 @@
-//! What a file of Rust defines and names, read without a compiler: enough to see which file needs which.
+//! A lexical scan of a Rust file for its definitions, imports and paths.
 
 use std::collections::BTreeSet;
 
-/// The steps of a path, as `crate`, `pool`, `Step`.
+/// The segments of a path, such as `crate`, `pool`, `Step`.
 pub type Steps = Vec<String>;
 
-/// What stands in a file, but for its tests.
+/// The contents of a file, excluding its tests.
 #[derive(Debug, Default)]
 pub struct Source {
     /// What it defines.
     pub items: BTreeSet<String>,
-    /// What it imports, by the name that this has here; `*` for everything in it.
+    /// Its imports by local name; `*` for a glob.
     pub imports: Vec<(String, Steps)>,
-    /// Paths that it needs: those in its code, and those of imports that it does not hand on.
+    /// The paths that it depends on: those in its code, and imports that are not re-exports.
     pub paths: Vec<Steps>,
-    /// Names in its code: by one it may need what it hands on, too.
+    /// Identifiers in its code, which may refer to its re-exports.
     pub names: BTreeSet<String>,
 }
 
@@ -46,7 +46,7 @@ impl Source {
                 (define, [name, ..]) if DEFINES.contains(&define) => {
                     self.items.insert((*name).into());
                 }
-                // A field, or what has a type.
+                // A field or a typed binding.
                 (_, [":", ..]) => {}
                 (first, ["::", ..]) if is_name(first) => {
                     self.names.insert(first.to_owned());
@@ -68,7 +68,7 @@ impl Source {
         }
     }
 
-    /// Reads one branch of a `use`, behind these steps; returns what follows it.
+    /// Parses one branch of a `use` under this prefix, and returns the remaining tokens.
     fn import<'w, 't>(&mut self, steps: &mut Steps, words: &'w [&'t str]) -> &'w [&'t str] {
         let (before, mut rest) = (steps.len(), words);
         loop {
@@ -109,7 +109,7 @@ impl Source {
     }
 }
 
-/// What follows an item.
+/// The tokens after an item.
 fn behind<'w, 't>(item: &'w [&'t str]) -> &'w [&'t str] {
     let mut depth = 0;
     for (at, word) in item.iter().enumerate() {
@@ -120,7 +120,7 @@ fn behind<'w, 't>(item: &'w [&'t str]) -> &'w [&'t str] {
         };
         match *word {
             ";" | "}" if depth == 0 => return &item[at + 1..],
-            // It was the last of something.
+            // The enclosing block ends here.
             _ if depth < 0 => return &item[at..],
             _ => {}
         }
@@ -132,7 +132,7 @@ fn is_name(word: &str) -> bool {
     word.starts_with(|c: char| c.is_alphabetic() || c == '_')
 }
 
-/// Names, `::`, and single signs; no comments, texts or numbers.
+/// Splits into identifiers, `::` and punctuation. Skips comments, strings and numbers.
 fn words(text: &str) -> Vec<&str> {
     let (mut words, mut rest) = (Vec::new(), text);
     while let Some(first) = rest.chars().next() {
@@ -159,7 +159,7 @@ fn words(text: &str) -> Vec<&str> {
     words
 }
 
-/// How long the text or character is that begins here.
+/// The length of the string or character literal that starts here.
 fn quoted(rest: &str) -> Option<usize> {
     if let Some(raw) = rest.strip_prefix('r') {
         let hashes = raw.len() - raw.trim_start_matches('#').len();

@@ -1,4 +1,4 @@
-//! One member beside Redis and memcached: the same machine, the same clients, in turns.
+//! Benchmarks one Cache member against Redis and memcached, alternating on the same machine with the same clients.
 
 mod peer;
 
@@ -16,37 +16,37 @@ use super::{middle, usage};
 use crate::tool;
 use peer::Peer;
 
-/// A member of a Cache beside redis-server and memcached, each on the first processor, with the clients on the second.
+/// Compares a Cache member with redis-server and memcached. Servers run on the first CPU, clients on the second.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Wants redis-server and memcached (Debian's packages). Example:\n  cargo xtask bench cache --rounds 5 --seconds 5"
 )]
 pub struct Bench {
-    /// How often each cell is measured on each server, in turns.
+    /// Rounds per scenario and server.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
-    /// Where the report goes as well.
+    /// Also write the report to this file.
     #[arg(long)]
     output: Option<PathBuf>,
 }
 
-/// Their program, in the member's package.
+/// The load generator, in the member's package.
 const CLIENTS: &str = "load";
 
-/// What is measured.
+/// One benchmark scenario.
 struct Cell {
     name: &'static str,
-    /// Of a server, for what it holds.
+    /// The server's memory limit.
     megabytes: u64,
-    /// Keys of 16 bytes, and bytes of a value: set before.
+    /// Number of preloaded 16-byte keys. `bytes` is the value size.
     keys: u64,
     bytes: u64,
-    /// What the clients are told beside that.
+    /// Extra arguments for the load generator.
     clients: &'static [&'static str],
-    /// At half of what the slowest server did in the first cell.
+    /// Whether it runs an open loop at half the slowest server's throughput in the first scenario.
     is_open: bool,
 }
 
@@ -83,7 +83,7 @@ const CELLS: [Cell; 8] = [
         "GET 64 B, 500 clients",
         &["--what", "get", "--clients", "500"],
     ),
-    // Five times what there is room for.
+    // Five times the memory limit.
     Cell {
         megabytes: 64,
         keys: 1_800_000,
@@ -99,7 +99,7 @@ const CELLS: [Cell; 8] = [
     },
 ];
 
-/// What the clients print.
+/// The load generator's output.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Found {
@@ -111,10 +111,10 @@ struct Found {
     hits: f64,
 }
 
-/// The middle one of the rounds of each figure.
+/// The median of each figure across the rounds.
 struct Row {
     per_second: f64,
-    /// Of the server, in microseconds per request.
+    /// Server CPU time per request, in microseconds.
     cpu: f64,
     p99: f64,
 }
@@ -171,14 +171,14 @@ impl Bench {
                 " us",
             ));
         }
-        out.line("\nours to Redis' and to memcached's, of the middle rounds; less is better:")?;
+        out.line("\nratio of our medians to Redis and to memcached; lower is better:")?;
         for line in ratios {
             out.line(&line)?;
         }
         out.keep(self.output.as_deref())
     }
 
-    /// Sets every key on each server; how many bytes of its memory each took there.
+    /// Loads all keys into each server, and returns the memory used per key.
     fn fill(&self, cell: &Cell, clients: &Path, peers: &[Peer]) -> Result<Vec<f64>> {
         let mut bytes = Vec::new();
         for peer in peers {
@@ -237,7 +237,7 @@ impl Bench {
     }
 }
 
-/// Lets the clients loose on a server.
+/// Runs the load generator against a server.
 fn load(cell: &Cell, clients: &Path, peer: &Peer, arguments: &[&str]) -> Result<Found> {
     let clients = clients.to_str().context("a path in UTF-8")?;
     let (keys, bytes) = (cell.keys.to_string(), cell.bytes.to_string());
@@ -260,7 +260,7 @@ fn load(cell: &Cell, clients: &Path, peer: &Peer, arguments: &[&str]) -> Result<
     serde_json::from_str(&said).with_context(|| said.clone())
 }
 
-/// The ratios of a figure of the first to the others'.
+/// Formats the ratios of the first row's figure to the others'.
 fn told<T>(what: &str, rows: &[T], figure: impl Fn(&T) -> f64, unit: &str) -> String {
     let figures: Vec<f64> = rows.iter().map(figure).collect();
     let ratios = figures.iter().skip(1).map(|other| figures[0] / other);
@@ -269,7 +269,7 @@ fn told<T>(what: &str, rows: &[T], figure: impl Fn(&T) -> f64, unit: &str) -> St
     format!("{what:<32}{ratios}   ({}{unit})", figures.join(", "))
 }
 
-/// Builds the clients; where they are.
+/// Builds the load generator and returns its path.
 fn clients(root: &Path) -> Result<PathBuf> {
     let mut cargo = tool::cargo(root);
     cargo.args([
@@ -297,5 +297,5 @@ fn clients(root: &Path) -> Result<PathBuf> {
         building.wait()?.success(),
         "the clients cannot be built: see above"
     );
-    Ok(found.context("the clients are nowhere")?.into())
+    Ok(found.context("the load generator was not built")?.into())
 }

@@ -1,4 +1,4 @@
-//! The servers that are measured, each with the first processor to itself.
+//! Starts the benchmarked servers, pinned to the first CPU.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -11,17 +11,17 @@ const DEADLINE: Duration = Duration::from_secs(10);
 
 /// A server that runs.
 pub struct Peer {
-    /// What it is called in the report.
+    /// Its name in the report.
     pub name: &'static str,
-    /// Where clients find it.
+    /// Its client address.
     pub address: String,
-    /// What it speaks, as the clients call it.
+    /// Its protocol, as the load generator names it.
     pub protocol: &'static str,
     process: Child,
 }
 
 impl Peer {
-    /// Ours, Redis and memcached, each with so many megabytes for what it holds.
+    /// Starts Quorate, Redis and memcached with this memory limit.
     pub fn all(release: &Path, megabytes: u64) -> Result<[Self; 3]> {
         let memory = format!("{megabytes}mb");
         let bytes = (megabytes << 20).to_string();

@@ -1,4 +1,4 @@
-//! Who produces and consumes: `clients.c`, which says why it is there.
+//! Builds and runs the librdkafka load generator in `clients.c`.
 
 use std::path::{Path, PathBuf};
 
@@ -8,16 +8,16 @@ use serde::Deserialize;
 use super::Cell;
 use crate::tool;
 
-/// Their program.
+/// The load generator's binary.
 pub struct Clients(PathBuf);
 
-/// What they print.
+/// The load generator's output.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Found {
-    /// Records.
+    /// Records per second.
     pub per_second: f64,
-    /// p50, p99 and p99.9 from when a record was due until it was acknowledged; only where there is a pace.
+    /// p50, p99 and p99.9 from a record's scheduled time to its acknowledgement. Only for a fixed rate.
     pub micros: Option<[f64; 3]>,
 }
 
@@ -33,7 +33,7 @@ impl Clients {
         Ok(Self(program.into()))
     }
 
-    /// Lets them loose on a topic.
+    /// Runs a scenario against a topic.
     pub fn run(&self, cell: &Cell, address: &str, topic: &str, records: u64) -> Result<Found> {
         let [records, bytes, pace] =
             [records, cell.bytes, cell.pace.unwrap_or(0)].map(|number| number.to_string());

@@ -1,4 +1,4 @@
-//! Brokers beside Kafka itself: the same machine, the same clients (librdkafka), in turns.
+//! Benchmarks CommitLog against Apache Kafka, alternating on the same machine with the same librdkafka clients.
 
 mod clients;
 mod peer;
@@ -14,35 +14,35 @@ use super::{middle, probe, usage};
 use clients::{Clients, Found};
 use peer::Peer;
 
-/// Brokers of a CommitLog beside Kafka's, by a producer and a consumer of librdkafka's.
+/// Compares CommitLog brokers with Kafka's, using a librdkafka producer and consumer.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Wants Java 17, Maven and librdkafka-dev (Debian's packages), and 20 GB of disk. Example:\n  cargo xtask bench commit-log --rounds 5"
 )]
 pub struct Bench {
-    /// How often each cell is measured on each broker, in turns.
+    /// Rounds per scenario and system.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// A part of the records of each cell, in percent.
+    /// Percentage of each scenario's records to send.
     #[arg(long, default_value_t = 100)]
     percent: u64,
-    /// Where the report goes as well.
+    /// Also write the report to this file.
     #[arg(long)]
     output: Option<PathBuf>,
 }
 
-/// What is measured.
+/// One benchmark scenario.
 struct Cell {
     name: &'static str,
-    /// Each of them keeps every partition.
+    /// Number of brokers, which is also the replication factor.
     brokers: usize,
     partitions: u32,
-    /// Bytes of a record, and how many there are.
+    /// Record size. `records` is their number.
     bytes: u64,
     records: u64,
-    /// Records per second; none: as many as go.
+    /// Records per second; `None` for as fast as possible.
     pace: Option<u64>,
-    /// Of the producer, beside `acks=all`; none: the records of the cell before are consumed.
+    /// Producer settings in addition to `acks=all`. `None` consumes the previous scenario's records.
     settings: Option<&'static [&'static str]>,
 }
 
@@ -102,11 +102,11 @@ const CELLS: [Cell; 8] = [
     },
 ];
 
-/// Who is measured.
+/// One system under test.
 struct Row<'a> {
     name: &'static str,
     peer: &'a Peer,
-    /// Whether what is acknowledged is on the disk: ours does that unless it is told, and Kafka only if it is.
+    /// Whether it syncs before acknowledging. Quorate does by default; Kafka does not.
     syncs: bool,
 }
 
@@ -170,7 +170,7 @@ impl Bench {
             "RSS MB"
         ))?;
         for (number, cell) in cells.iter().enumerate() {
-            // What is consumed is what was produced last.
+            // A consumer scenario reads the topic that was produced last.
             let number = number - usize::from(cell.settings.is_none());
             let topic = |row: &Row<'_>| format!("bench-{number}-{}", row.syncs);
             for row in rows.iter().filter(|_| cell.settings.is_some()) {
@@ -203,7 +203,7 @@ impl Bench {
         Ok(())
     }
 
-    /// What the clients saw, and the microseconds of CPU that a record took of the brokers.
+    /// The clients' measurement, and the brokers' CPU time per record in microseconds.
     fn measure(
         &self,
         cell: &Cell,
@@ -212,7 +212,7 @@ impl Bench {
         topic: &str,
     ) -> Result<(Found, f64)> {
         let records = (cell.records * self.percent / 100).max(1);
-        // Nobody's sync shall wait for what the one before has left unsynced.
+        // Flush the previous run's dirty pages, so that they do not slow this run's syncs.
         rustix::fs::sync();
         let before = usage::cpu(&peer.pids)?;
         let found = clients.run(cell, &peer.address, topic, records)?;
@@ -221,7 +221,7 @@ impl Bench {
     }
 }
 
-/// The same topic for all: what each would make by itself differs.
+/// Creates the topic explicitly, because the systems' defaults differ.
 fn create(kafka: &Kafka, row: &Row<'_>, cell: &Cell, topic: &str) -> Result<()> {
     let arguments = format!(
         "--bootstrap-server {} --create --topic {topic} --partitions {} --replication-factor {} --config flush.messages={}",
@@ -232,7 +232,7 @@ fn create(kafka: &Kafka, row: &Row<'_>, cell: &Cell, topic: &str) -> Result<()> 
     );
     let arguments: Vec<_> = arguments.split(' ').collect();
     kafka.run("org.apache.kafka.tools.TopicCommand", &arguments)?;
-    // Kafka makes the partitions after it has answered, and tells where they end when they are there.
+    // Kafka creates partitions asynchronously. They exist once their end offsets can be read.
     if cell.partitions > 1 {
         let arguments = ["--bootstrap-server", &row.peer.address, "--topic", topic];
         kafka.run("org.apache.kafka.tools.GetOffsetShell", &arguments)?;

@@ -14,18 +14,18 @@ const OURS: &str = "127.0.78.1";
 
 /// Brokers that run together.
 pub struct Peer {
-    /// Where clients find one of them.
+    /// The bootstrap address.
     pub address: String,
     /// Their processes.
     pub pids: Vec<i32>,
-    /// From the start until a client was answered.
+    /// Time from start to the first response.
     pub started_in: Duration,
     _brokers: Option<Brokers>,
     _up: Option<Up>,
 }
 
 impl Peer {
-    /// So many of ours.
+    /// Starts this many Quorate brokers.
     pub fn ours(release: &Path, folder: &Path, brokers: usize) -> Result<Self> {
         if brokers > 1 {
             return Self::several(release, folder, brokers);

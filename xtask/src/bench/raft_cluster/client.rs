@@ -17,7 +17,7 @@ const KEYS: u64 = 10_000;
 pub struct Registers {
     host: String,
     connection: SendRequest<Full<Bytes>>,
-    /// None: it reads.
+    /// The value to write; `None` to read.
     value: Option<Bytes>,
 }
 
@@ -58,7 +58,7 @@ impl Client for Registers {
         let response = self.connection.send_request(request).await?;
         let status = response.status();
         response.into_body().collect().await?;
-        // A read of a key that no write has come to yet is an answer too.
+        // A 404 for a key that was not written yet counts as success.
         let is_unwritten = self.value.is_none() && status == StatusCode::NOT_FOUND;
         Ok(status.is_success() || is_unwritten)
     }

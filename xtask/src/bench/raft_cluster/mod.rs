@@ -1,4 +1,4 @@
-//! What three members of a RaftCluster do on this machine.
+//! Benchmarks a three-member RaftCluster.
 
 mod client;
 
@@ -27,13 +27,13 @@ const OPEN_LOOP_SHARES: [f64; 2] = [0.5, 0.8];
 const AFTER_A_KILL: Duration = Duration::from_secs(8);
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Three members of a RaftCluster under closed and open loops, and failover times.
+/// Measures a three-member RaftCluster: closed-loop and open-loop load, and failover time.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Example:\n  cargo xtask bench raft-cluster --seconds 10 --clients 1,100 --failovers 5"
 )]
 pub struct Bench {
-    /// Seconds of each block.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
     /// Numbers of clients, each with one request under way.
@@ -45,13 +45,13 @@ pub struct Bench {
     /// How many times the leader is killed.
     #[arg(long, default_value_t = 20)]
     failovers: usize,
-    /// Measures members that run already, at these URLs for clients, and neither kills nor looks into them.
+    /// Client URLs of running members to measure instead. Skips failovers and process statistics.
     #[arg(long, value_name = "URL,...", value_delimiter = ',')]
     endpoints: Vec<String>,
     /// The cargo profile of the members that it starts.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
-    /// Where the report goes as well.
+    /// Also write the report to this file.
     #[arg(long)]
     output: Option<PathBuf>,
 }
@@ -126,7 +126,7 @@ impl Bench {
                     Ok(report.per_second())
                 };
                 let reached = run(Pace::Closed)?;
-                // Below what the closed loop reached, an open one shows the latency that a queue does not hide.
+                // An open loop below the closed loop's throughput shows latency without queueing.
                 for share in OPEN_LOOP_SHARES {
                     run(Pace::Open {
                         per_second: reached * share,
@@ -137,7 +137,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Kills the leader again and again; the time without writes that eight clients see each time.
+    /// Kills the leader repeatedly, and reports how long eight clients cannot write each time.
     fn failovers(&self, up: &Up, runtime: &Runtime, out: &mut Out) -> Result<()> {
         let count = self.failovers;
         if count == 0 {
@@ -168,7 +168,7 @@ impl Bench {
     }
 }
 
-/// The leader's own account, over the whole run: from appending an entry to knowing it committed.
+/// The leader's own mean latency from append to commit, over the whole run.
 fn commits(up: &Up) -> Result<String> {
     let leader = leader(up, NAME, DEADLINE)?;
     let url = format!("http://{}:7073/metrics", leader.address);

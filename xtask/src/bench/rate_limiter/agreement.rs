@@ -1,4 +1,4 @@
-//! Whether members that keep one limit decide as one counter would that knew of each request when it left.
+//! Measures how often a cluster's decisions agree with a single ideal token bucket.
 
 use std::time::{Duration, Instant};
 
@@ -12,14 +12,14 @@ use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 
-/// So many of a user's requests may go on at once, and one more in each second.
+/// Each user's burst. One token is refilled per second.
 const BURST: u32 = 5;
 const USERS: u32 = 100;
-/// How often each asks: three times as often as he may, and never in step with what comes back to him.
+/// Each user's request interval: three times the allowed rate, and out of phase with the refill.
 const STEP: Duration = Duration::from_millis(323);
 const TIME: Duration = Duration::from_secs(20);
 
-/// The rule for that.
+/// The rule with this limit.
 pub fn rule() -> serde_json::Value {
     json!({
         "name": "steady", "by": ["user"], "limit": 60, "unit": "Minute", "burst": BURST,
@@ -27,18 +27,18 @@ pub fn rule() -> serde_json::Value {
     })
 }
 
-/// What both said of so many requests.
+/// How the cluster's decisions compare with the reference.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Agreement {
     pub requests: u32,
     pub allowed: u32,
     pub agreed: u32,
-    /// Members decide when a request comes, and the reference when it left: from 13 ms between the two, which is how near a
-    /// request comes to a token, both may be right and differ.
+    /// The highest latency. The reference decides at send time and members at arrival, so from 13 ms, the closest that a request
+    /// comes to a refill, both can be right and still differ.
     pub slowest: Duration,
 }
 
-/// A bucket in its plainest form.
+/// A reference token bucket.
 struct Reference {
     left: f64,
     at: Instant,
@@ -54,7 +54,7 @@ impl Reference {
     }
 }
 
-/// Users ask the members in turn, evenly.
+/// Runs the users, round-robin over the members.
 pub fn judge(members: &[String]) -> Result<Agreement> {
     Runtime::new()?.block_on(all(members))
 }

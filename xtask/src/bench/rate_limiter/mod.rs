@@ -1,4 +1,4 @@
-//! What a decision costs, by the number of rules; and members beside others that speak Envoy's protocol.
+//! Benchmarks RateLimiter: decision cost by number of rules, and a comparison with other Envoy rate limit services.
 
 mod agreement;
 mod peer;
@@ -16,34 +16,34 @@ use super::{middle, usage};
 use crate::tool;
 use peer::{Peer, Programs, rules};
 
-/// A RateLimiter's decisions with 1, 10, 100 and 1,000 rules without any protocol; and then members beside Limitador's library,
-/// envoyproxy/ratelimit with Redis, and a service that does nothing, each on the first processor, with the clients on the second.
+/// Measures in-process decisions with 1, 10, 100 and 1,000 rules. Then compares members with Limitador's library,
+/// envoyproxy/ratelimit with Redis, and a no-op service. Servers run on the first CPU, clients on the second.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Wants redis-server, redis-tools and Go. Example:\n  cargo xtask bench rate-limiter --rounds 5 --seconds 5"
 )]
 pub struct Bench {
-    /// How often each cell is measured on each server, in turns.
+    /// Rounds per scenario and server.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// Of each measurement.
+    /// Duration of each measurement, in seconds.
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
-    /// Different keys in the cell that shows the memory.
+    /// Number of distinct keys in the memory scenario.
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
-    /// Only what is measured with servers.
+    /// Run only the server benchmarks.
     #[arg(long)]
     servers: bool,
-    /// Only whether three members decide as one counter would that sees everything.
+    /// Only compare the decisions of three members with an ideal counter.
     #[arg(long)]
     agreement: bool,
-    /// Where the report goes as well.
+    /// Also write the report to this file.
     #[arg(long)]
     output: Option<PathBuf>,
 }
 
-/// What the clients print.
+/// The load generator's output.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Found {
@@ -54,7 +54,7 @@ struct Found {
     p999: f64,
 }
 
-/// Who is measured, and what they are asked.
+/// A server and the load for it.
 struct Cell<'p> {
     name: &'static str,
     addresses: String,
@@ -65,7 +65,7 @@ struct Cell<'p> {
 }
 
 impl Cell<'_> {
-    /// One round: what was found, and the servers' processor time per check, in microseconds.
+    /// Runs one round. Returns the measurement and the servers' CPU time per check, in microseconds.
     fn round(&self) -> Result<(Found, f64)> {
         let program = self.programs.peers.to_str().context("a path in UTF-8")?;
         let clients = self.clients.iter().map(String::as_str);
@@ -81,7 +81,7 @@ impl Cell<'_> {
 }
 
 impl Bench {
-    /// Runs it. The loop of decisions stands beside the core, since this program is built without optimisation.
+    /// Runs the benchmark. The in-process loop lives with the core crate, because xtask is built unoptimised.
     pub fn run(&self, root: &Path) -> Result<()> {
         if !self.servers && !self.agreement {
             let mut cargo = tool::cargo(root);
@@ -117,7 +117,7 @@ impl Bench {
         out.keep(self.output.as_deref())
     }
 
-    /// Envoy's method, on all; what ours did in a second.
+    /// Benchmarks Envoy's unary method on all servers, and returns Quorate's throughput.
     fn unary(&self, programs: &Programs, out: &mut Out) -> Result<f64> {
         let mut peak = 0.0;
         for (name, count) in [("unary, 1,000 rules", 1000), ("unary, 1 rule", 1)] {
@@ -137,7 +137,7 @@ impl Bench {
         Ok(peak)
     }
 
-    /// What only ours can do, or is judged by.
+    /// Scenarios that run only on Quorate.
     fn alone(&self, programs: &Programs, peak: f64, out: &mut Out) -> Result<()> {
         let ours = Peer::ours(programs, 1)?;
         let half = [format!("--rate={}", peak / 2.0)];
@@ -169,7 +169,7 @@ impl Bench {
         })
     }
 
-    /// All in turns; the middle of what the first did in a second.
+    /// Alternates between the scenarios, and returns the first one's median throughput.
     fn measure(&self, cells: &[Cell<'_>], out: &mut Out) -> Result<f64> {
         let mut rounds: Vec<Vec<(Found, f64)>> = cells.iter().map(|_| Vec::new()).collect();
         for _ in 0..self.rounds.max(1) {
@@ -195,7 +195,7 @@ impl Bench {
         Ok(first.unwrap_or_default())
     }
 
-    /// As if it were a Redis with redis-cell, 16 requests at once.
+    /// The redis-cell command, with 16 requests pipelined.
     fn redis(&self, programs: &Programs, out: &mut Out) -> Result<()> {
         let ours = Peer::ours(programs, 1)?;
         let (pids, mut found) = (ours.pids()?, Vec::new());
@@ -230,7 +230,7 @@ impl Bench {
         ))
     }
 
-    /// Three members that keep one limit, asked in turn.
+    /// Three members that share a limit, round-robin.
     fn three(&self, programs: &Programs, out: &mut Out) -> Result<()> {
         let (_up, members) = cluster(&programs.release, &programs.folder)?;
         agree(&members, out)?;
@@ -249,7 +249,7 @@ impl Bench {
         self.measure(&[cell], out).map(drop)
     }
 
-    /// What counters take.
+    /// Memory per counter.
     fn memory(&self, programs: &Programs, out: &mut Out) -> Result<()> {
         let peers = [
             Peer::ours(programs, 1)?,
@@ -292,7 +292,8 @@ fn agree(members: &[Member], out: &mut Out) -> Result<()> {
     let addresses = members.iter().map(|it| format!("{}:8081", it.address));
     let found = agreement::judge(&addresses.collect::<Vec<_>>())?;
     out.line(&format!(
-        "three members decided as one counter that sees all on {:.2} % of {} requests, of which {} went on; the slowest took {:.1?}",
+        "three members agreed with an ideal counter on {:.2} % of {} requests, of which {} were allowed; the slowest took \
+         {:.1?}",
         f64::from(found.agreed) * 100.0 / f64::from(found.requests.max(1)),
         found.requests,
         found.allowed,

@@ -1,4 +1,4 @@
-//! The limiters that are measured, each with the first processor to itself.
+//! Starts the benchmarked rate limiters, pinned to the first CPU.
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -12,21 +12,21 @@ use super::super::usage;
 use crate::tool;
 
 const DEADLINE: Duration = Duration::from_secs(20);
-/// Of the limiter that Envoy's makers wrote.
+/// The Go package of envoyproxy/ratelimit.
 const SERVICE: &str =
     "github.com/envoyproxy/ratelimit/src/service_cmd@v1.4.1-0.20260122083618-3fb702589d36";
 /// More than the keys of any load.
 const COUNTERS: u32 = 1_100_000;
 const LIMIT: u32 = 1_000_000_000;
 
-/// The programs of others: built when they are not there, in a folder outside of the sources.
+/// The binaries under test. Third-party ones are built on demand, outside the repository.
 pub struct Programs {
-    /// Ours.
+    /// The folder with Quorate's release binaries.
     pub release: PathBuf,
     /// The project beside this file: Limitador's library as a server, and the clients.
     pub peers: PathBuf,
     service: PathBuf,
-    /// For settings.
+    /// The folder for configuration files.
     pub folder: PathBuf,
 }
 
@@ -58,8 +58,8 @@ impl Programs {
     }
 }
 
-/// Rules as ours has them, of which one holds for each path. Windows are fixed, as those of the others: a bucket of this size
-/// would be full again at once, and take no memory.
+/// Quorate rules, one per path. They use fixed windows like the others: a token bucket this large would refill at once and use no
+/// memory.
 pub fn rules(count: u32) -> serde_json::Value {
     let rules = (0..count).map(|rule| {
         json!({
@@ -72,16 +72,16 @@ pub fn rules(count: u32) -> serde_json::Value {
 
 /// A limiter that runs.
 pub struct Peer {
-    /// What it is called in the report.
+    /// Its name in the report.
     pub name: &'static str,
-    /// Where clients find it.
+    /// Its client address.
     pub address: String,
-    /// With what it needs.
+    /// The server and its dependencies.
     processes: Vec<Child>,
 }
 
 impl Peer {
-    /// Ours, by itself.
+    /// One standalone Quorate member.
     pub fn ours(programs: &Programs, count: u32) -> Result<Self> {
         let file = programs.folder.join(format!("{count}.json"));
         std::fs::write(
@@ -112,7 +112,7 @@ impl Peer {
         Self::start("Limitador", "127.0.79.13:8081", server)
     }
 
-    /// Envoy's own, with its Redis.
+    /// envoyproxy/ratelimit with its Redis.
     pub fn envoys(programs: &Programs, count: u32) -> Result<Self> {
         let host = "127.0.79.14";
         let rules = (0..count).map(|rule| {
@@ -143,7 +143,7 @@ impl Peer {
             ("GRPC_HOST", host),
             ("DEBUG_HOST", host),
         ]);
-        // It ends where it finds no Redis.
+        // It exits if Redis is not up.
         let mut redis = Self::start("Redis", "127.0.79.14:6379", redis)?;
         let mut both = Self::start("Envoy's", "127.0.79.14:8081", service)?;
         both.processes.append(&mut redis.processes);

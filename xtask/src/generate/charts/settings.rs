@@ -1,4 +1,4 @@
-//! What a user of the chart may set.
+//! The operator chart's values.
 
 use anyhow::{Context, Result};
 use serde_json::{Map, Value, json};
@@ -7,13 +7,13 @@ use serde_json::{Map, Value, json};
 pub struct Setting {
     name: &'static str,
     about: &'static str,
-    /// Where it stands in the operator's Deployment; nowhere, if only a template asks for it.
+    /// Where it goes in the operator's Deployment. Empty if only templates use it.
     places: &'static [Place],
-    /// With its default, which is what stands at its first place.
+    /// Its schema. The default is the Deployment's value at the first target.
     schema: Value,
 }
 
-/// A place in the Deployment.
+/// A location in the Deployment.
 enum Place {
     /// By its path.
     Field(&'static str),
@@ -34,7 +34,7 @@ pub fn settings() -> Vec<Setting> {
     vec![
         setting(
             "image",
-            "The operator's, and that of members whose resource names none.",
+            "The image of the operator, and of members whose resource specifies none.",
             &[
                 Field("/spec/template/spec/containers/0/image"),
                 Variable("QUORATE_DEFAULT_IMAGE"),
@@ -43,13 +43,13 @@ pub fn settings() -> Vec<Setting> {
         ),
         setting(
             "replicas",
-            "One works, the others are ready to.",
+            "Number of operator pods. One is the leader; the others are standbys.",
             &[Field("/spec/replicas")],
             json!({ "type": "integer", "minimum": 0 }),
         ),
         setting(
             "namespace",
-            "The only namespace whose resources are worked on, with rights there alone; all when empty.",
+            "The namespace to watch; the operator then has permissions only there. Empty watches all namespaces.",
             &[Variable("QUORATE_NAMESPACE")],
             json!({ "type": "string", "pattern": "^([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?$" }),
         ),
@@ -103,7 +103,7 @@ pub fn settings() -> Vec<Setting> {
         ),
         setting(
             "argoInstanceId",
-            "Which controller of Argo Rollouts runs the AnalysisRuns that judge upgrades: its instance id; empty when it has none.",
+            "The instance ID of the Argo Rollouts controller that runs the AnalysisRuns for upgrades; empty if it has none.",
             &[Variable("QUORATE_ARGO_INSTANCE_ID")],
             json!({ "type": "string", "pattern": "^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$" }),
         ),
@@ -121,7 +121,7 @@ pub fn settings() -> Vec<Setting> {
         ),
         setting(
             "log",
-            "What is logged, as `info` or `info,quorate_manager=debug`.",
+            "The log filter, such as `info` or `info,quorate_manager=debug`.",
             &[Variable("QUORATE_LOG")],
             json!({ "type": "string", "minLength": 1 }),
         ),
@@ -136,19 +136,19 @@ pub fn settings() -> Vec<Setting> {
         ),
         setting(
             "nodeSelector",
-            "Which nodes they run on, as in a pod's spec.",
+            "For the operator's pods, as in a pod's spec.",
             &[Field("/spec/template/spec/nodeSelector")],
             json!({ "type": "object", "additionalProperties": { "type": "string" }, "default": {} }),
         ),
         setting(
             "tolerations",
-            "As in a pod's spec.",
+            "For the operator's pods, as in a pod's spec.",
             &[Field("/spec/template/spec/tolerations")],
             json!({ "type": "array", "items": { "type": "object" }, "default": [] }),
         ),
         setting(
             "affinity",
-            "As in a pod's spec.",
+            "For the operator's pods, as in a pod's spec.",
             &[Field("/spec/template/spec/affinity")],
             json!({ "type": "object", "default": {} }),
         ),
@@ -210,7 +210,7 @@ pub fn settings() -> Vec<Setting> {
     ]
 }
 
-/// Puts each setting in its places, and makes what stood there its default.
+/// Replaces each setting's targets with placeholders, and takes the original value as its default.
 pub fn taken_out(settings: &mut [Setting], deployment: &mut Value) -> Result<()> {
     for setting in settings {
         for place in setting.places {
@@ -235,8 +235,8 @@ pub fn taken_out(settings: &mut [Setting], deployment: &mut Value) -> Result<()>
     Ok(())
 }
 
-/// Fills the places whose content a named template of `_helpers.tpl` computes.
-/// Returns the named template `quorate.ownEnv`, which lists the variables that `env` may not set.
+/// Fills the locations whose content a named template of `_helpers.tpl` computes. Returns the named template `quorate.ownEnv`,
+/// which lists the variables that `env` may not set.
 pub fn include_helpers(deployment: &mut Value) -> Result<String> {
     *Variable("QUORATE_RULE_LABELS").of(deployment)? = json!(helper("ruleLabelList"));
     *Field("/spec/template/spec/volumes").of(deployment)? = json!(helper("volumes"));
@@ -281,12 +281,12 @@ const EXTRA_ENV: &str = "EXTRA_ENV";
 const HELPER_END: &str = "_INCLUDED";
 const END: &str = "_END";
 
-/// What stands for a setting that is a text, until [`expression`].
+/// A placeholder for a string setting, which [`expression`] replaces.
 pub fn text(name: &str) -> String {
     format!("{TEXT}{name}{END}")
 }
 
-/// What stands for a setting of any type.
+/// A placeholder for a setting of any type.
 pub fn value(name: &str) -> String {
     format!("{VALUE}{name}{END}")
 }
@@ -345,9 +345,9 @@ pub fn values(settings: &[Setting], mark: &str) -> Result<String> {
     Ok(text)
 }
 
-/// values.schema.json: a value of another name is a mistake.
+/// values.schema.json, which rejects unknown values.
 pub fn schema(settings: &[Setting], mark: &str) -> Result<String> {
-    // Where the chart is part of another one, helm adds it.
+    // Helm adds it when the chart is a subchart.
     let mut properties = Map::from_iter([("global".to_owned(), json!({ "type": "object" }))]);
     for setting in settings {
         let mut schema = setting.schema.clone();

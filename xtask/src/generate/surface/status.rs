@@ -7,7 +7,7 @@ use syn::{Attribute, GenericArgument, Item, LitStr, PathArguments, Type};
 use super::index::literal;
 use super::sources::{Module, camel_case, is_pascal_case};
 
-/// The document's type. The type of its field `own` has the kind's name as a prefix.
+/// The document's type. The type of its kind-specific field has the kind's name as a prefix.
 const ROOT: &str = "MemberStatus";
 
 /// The fields with their types and enum values, and the problem codes.

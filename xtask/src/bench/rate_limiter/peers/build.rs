@@ -1,4 +1,4 @@
-//! The protocol is the one that our members speak.
+//! Compiles the same protobuf files as the members.
 
 const PROTO: &str = "../../../../../workloads/rate-limiter/server/proto";
 
@@ -9,7 +9,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     configure()
         .extern_path(".envoy.service.ratelimit.v3", "crate::envoy")
         .compile_fds(files)?;
-    // What was left out there has an empty file, and gets its own here.
+    // The members' copy has an empty stub for this file, so it is replaced here.
     configure().compile_fds(protox::compile(["rls.proto"], [PROTO])?)?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Clients by gRPC: each has one call under way, in a closed loop or by the clock.
+//! The gRPC load generator: each client has one call in flight, in a closed or open loop.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use crate::envoy::rate_limit_response::Code;
 use crate::envoy::rate_limit_service_client::RateLimitServiceClient;
 use crate::envoy::{RateLimitDescriptor, RateLimitRequest, RateLimitResponse};
 
-/// What is asked, and of whom.
+/// Load settings.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Load {
-    /// The members, asked in turn.
+    /// The servers, used round-robin.
     #[arg(long, value_delimiter = ',')]
     addresses: Vec<SocketAddr>,
     #[arg(long, default_value_t = 50)]
     clients: usize,
-    /// Over so many connections of each member.
+    /// Connections per server.
     #[arg(long, default_value_t = 4)]
     connections: usize,
     #[arg(long, default_value_t = 3.0)]
@@ -33,28 +33,28 @@ pub struct Load {
     /// Calls per second of all clients; 0 is a closed loop.
     #[arg(long, default_value_t = 0.0)]
     rate: f64,
-    /// Requests of a call; 0 is Envoy's own method.
+    /// Requests per call; 0 uses Envoy's unary method.
     #[arg(long, default_value_t = 0)]
     batch: usize,
-    /// Rules, of which one holds for each request.
+    /// Number of rules. Each request matches one.
     #[arg(long, default_value_t = 1)]
     rules: u32,
-    /// Different users.
+    /// Number of distinct users.
     #[arg(long, default_value_t = 10_000)]
     users: u64,
-    /// Ends when each user was there once.
+    /// Stop after one request per user.
     #[arg(long)]
     each_once: bool,
 }
 
-/// What came of it.
+/// The results of one client.
 struct Found {
     latency_us: Histogram<u64>,
     checks: u64,
 }
 
-/// Tells each client when it is his turn. It never sleeps: tokio's timers are up to two milliseconds late, which would count as the
-/// server's.
+/// Releases each client on schedule. It never sleeps, because tokio's timers are up to 2 ms late, which would count as server
+/// latency.
 async fn pace(turns: Vec<Arc<Semaphore>>, rate: f64, start: Instant) {
     for (call, turn) in turns.iter().cycle().enumerate() {
         while start.elapsed().as_secs_f64() < call as f64 / rate {
@@ -122,7 +122,7 @@ impl Load {
         for call in 0_u64.. {
             let mut from = Instant::now();
             if self.rate > 0.0 {
-                // One that is late counts from when it should have left.
+                // A late request is measured from its scheduled time.
                 let due = (call * step + number) as f64 / self.rate;
                 from = start + Duration::from_secs_f64(due);
                 turn.acquire().await?.forget();

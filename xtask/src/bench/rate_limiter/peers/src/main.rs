@@ -1,4 +1,4 @@
-//! What the bench of rate limiters needs beside our own members: others to compare them with, and clients for all of them.
+//! Comparison servers and the load generator for the rate limiter benchmark.
 
 mod load;
 mod serve;
@@ -13,16 +13,16 @@ pub mod envoy {
     tonic::include_proto!("envoy.service.ratelimit.v3");
 }
 
-/// The same for many requests at once.
+/// The batch service.
 #[allow(clippy::all)]
 pub mod batch {
     tonic::include_proto!("quorate.ratelimiter.v1");
 }
 
-/// See the module.
+/// The program's modes.
 #[derive(Debug, Parser)]
 enum Command {
-    /// A service that says yes and does nothing: what gRPC itself costs.
+    /// A service that allows everything, to measure gRPC overhead.
     Empty {
         #[arg(long)]
         address: SocketAddr,
@@ -38,13 +38,13 @@ enum Command {
         #[arg(long)]
         counters: u64,
     },
-    /// Clients, which print what they found.
+    /// Generates load and prints the results.
     Load(load::Load),
 }
 
 fn main() -> anyhow::Result<()> {
     let command = Command::parse();
-    // As our members have it.
+    // The same runtime setup as the members.
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.enable_all().build()?.block_on(async {
         match command {

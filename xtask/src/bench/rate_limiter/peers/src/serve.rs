@@ -23,7 +23,7 @@ pub async fn run(address: SocketAddr, limiter: impl RateLimitService) -> Result<
     Ok(())
 }
 
-/// Says yes.
+/// Allows every request.
 pub struct Yes;
 
 fn answer(code: Code, count: usize) -> Response<RateLimitResponse> {
@@ -48,11 +48,11 @@ impl RateLimitService for Yes {
     }
 }
 
-/// Limitador with its counters in memory, asked as its own server asks it.
+/// Limitador with in-memory counters, called as its own server calls it.
 pub struct Limitador(RateLimiter);
 
 impl Limitador {
-    /// With as many rules, of which one holds for each path.
+    /// Creates it with this many rules, one per path.
     pub fn new(rules: u32, counters: u64) -> Result<Self> {
         let limiter = RateLimiter::new(counters);
         for rule in 0..rules {
