@@ -1,4 +1,4 @@
-# A member is killed twice; all of it ends as soon as the budget of failures burns.
+# Kills a member twice. The workflow aborts as soon as the error budget burns.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: Workflow
 metadata:
@@ -14,8 +14,8 @@ spec:
       templateType: Parallel
       deadline: 10m
       children: [budget, steps]
-    # Chaos Mesh looks at the status alone, so Prometheus is asked what it can only answer (200) while nothing burns: a series
-    # beside the second vector is one too many (422). No answer ends the day too.
+    # Chaos Mesh checks only the HTTP status. This query returns 200 while the error budget is not burning. Otherwise the
+    # `or` adds a second series, and the query fails with 422. No response also aborts the workflow.
     - name: budget
       templateType: StatusCheck
       abortWithStatusCheck: true

@@ -1,4 +1,4 @@
-# One member is killed: its keys are misses, and it serves again in seconds.
+# Kills one member. Its keys become misses, and it serves again within seconds.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

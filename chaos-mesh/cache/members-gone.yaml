@@ -1,4 +1,4 @@
-# No member runs: nobody counts failures any more, and somebody is told of that.
+# Fails all members. No member reports metrics any more, and an alert fires for that.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

@@ -1,4 +1,4 @@
-# One broker is killed: producers and consumers go on when it is back, or with another broker, and no acknowledged record is lost.
+# Kills one broker. Clients continue when it is back, or on another broker, and no acknowledged record is lost.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

@@ -1,4 +1,4 @@
-# One broker's disk writes nothing (EIO): partitions that are written to are out of use there until its pod is deleted.
+# Fails writes (EIO) on one broker's disk. Partitions that are written to go offline on it until its pod is deleted.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: IOChaos
 metadata:

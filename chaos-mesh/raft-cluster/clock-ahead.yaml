@@ -1,4 +1,4 @@
-# One member's clock is an hour ahead: nothing that members agree on depends on what time it is.
+# Sets one member's clock an hour ahead. Consensus does not depend on wall-clock time.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: TimeChaos
 metadata:

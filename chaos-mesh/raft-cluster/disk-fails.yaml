@@ -1,4 +1,4 @@
-# One member's disk does not sync (EIO): the member ends rather than acknowledge what may be lost.
+# Fails fsync (EIO) on one member's disk. The member exits instead of acknowledging writes that may be lost.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: IOChaos
 metadata:

@@ -1,4 +1,4 @@
-# One member's disk is slow under load: another member leads, so that clients need not wait for it.
+# Slows one member's disk under load. Another member leads, so that clients do not wait for that disk.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: IOChaos
 metadata:

@@ -1,4 +1,4 @@
-# Every member's disk is slow: none is better, all go on, and writes take longer than was promised.
+# Slows every member's disk. No member would be a better leader, so all keep serving and writes miss the latency SLO.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: IOChaos
 metadata:

@@ -1,4 +1,4 @@
-# A member is killed every hour, for good, but for hours in which the budget of failures burns: what nobody notices needs nobody at night.
+# Kills a member every hour, indefinitely, unless the error budget is burning. Clients do not notice, so nobody is paged.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: Schedule
 metadata:
@@ -15,9 +15,9 @@ spec:
   workflow:
     entry: budget
     templates:
-      # curl succeeds only while the operator does not refuse (a series beside the second vector is one too many, and its log names the
-      # refusal), and only then there is a next step. A StatusCheck would not do: when it fails, Chaos Mesh begins the next step before
-      # it ends the workflow.
+      # curl succeeds, and the next step runs, only while the operator does not refuse experiments. A refusal adds a second
+      # series, which fails the query and appears in curl's log. A StatusCheck would not work: when it fails, Chaos Mesh starts
+      # the next step before it aborts the workflow.
       - name: budget
         templateType: Task
         deadline: 5m

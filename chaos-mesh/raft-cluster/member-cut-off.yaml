@@ -1,4 +1,4 @@
-# One member and the others do not hear each other: another one leads, and under load the lonely one falls behind.
+# Partitions one member from the others. The majority has a leader, and under load the isolated member falls behind.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: NetworkChaos
 metadata:

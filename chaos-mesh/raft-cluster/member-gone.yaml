@@ -1,4 +1,4 @@
-# One member is gone for long: clients notice nothing, and somebody is told before the next one goes.
+# Fails one member for a long time. Clients are unaffected, and an alert fires before a second failure would matter.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

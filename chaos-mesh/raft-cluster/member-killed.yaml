@@ -1,4 +1,4 @@
-# One member is killed: the others serve on, and it comes back with all that it had acknowledged.
+# Kills one member. The others keep serving, and it returns with every write that it acknowledged.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

@@ -1,4 +1,4 @@
-# The smallest majority fails: nothing is written and nothing is lost, until one of them is back.
+# Fails the smallest majority. No write succeeds until one of those members is back, and no data is lost.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

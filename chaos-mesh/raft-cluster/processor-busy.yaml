@@ -1,4 +1,4 @@
-# Something else wants a member's processor: heartbeats are in time all the same.
+# Stresses one member's CPU. Heartbeats still arrive in time.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: StressChaos
 metadata:

@@ -1,4 +1,4 @@
-# One member is killed: others keep their limits, and go by onPartition for one window where it had counted.
+# Kills one member. The others keep their limits, and apply onPartition for one window to the counters that it owned.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

@@ -1,4 +1,4 @@
-# The smallest majority fails. With `mode: Cluster` each member that is left goes by the onPartition of its rules.
+# Fails the smallest majority. With `mode: Cluster`, each remaining member applies its rules' onPartition policy.
 apiVersion: chaos-mesh.org/v1alpha1
 kind: PodChaos
 metadata:

@@ -1,4 +1,4 @@
-// What programs do with ioredis, on one member or on a cluster: node ioredis.js HOST PORT standalone|cluster
+// Exercises ioredis against one member or a cluster: node ioredis.js HOST PORT standalone|cluster
 
 const assert = require("node:assert/strict");
 const Redis = require("ioredis");

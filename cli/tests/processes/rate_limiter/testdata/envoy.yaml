@@ -1,4 +1,4 @@
-# An Envoy before an upstream: each value of the header x-user is a descriptor.
+# Envoy in front of an upstream. Each value of the header x-user is a descriptor.
 static_resources:
   listeners:
     - address: { socket_address: { address: 127.78.4.1, port_value: 10000 } }
