@@ -2,7 +2,7 @@
 #
 # `cargo xtask image` builds the binaries in the release profile and selects the files, with or without Docker.
 FROM rust:1.95.0-bookworm AS build
-# RocksDB's bindings are made by libclang.
+# libclang generates RocksDB's bindings.
 RUN apt-get update \
  && apt-get install -y --no-install-recommends libclang-dev \
  && rm -rf /var/lib/apt/lists/*

@@ -1,4 +1,4 @@
-# What the README names; `make help` lists the rest.
+# `make help` lists the targets.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help up dist test e2e soak gen bench fmt
@@ -24,10 +24,10 @@ test: ## Run every check and test
 e2e: ## Start a real Kubernetes on this machine, test it under faults and take it down (as root)
 	@.ci/e2e
 
-soak: ## Test for hours what `test` and `e2e` test for minutes (PART=name for a part of it; as root)
+soak: ## Run the long versions of `test` and `e2e`, for hours (PART=name for one part; as root)
 	@.ci/soak $(PART)
 
-gen: ## Write the generated files anew
+gen: ## Regenerate the generated files
 	@$(prepare) && cargo xtask gen
 
 bench: ## Measure a RaftCluster of three members on this machine, in the release profile

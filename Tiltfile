@@ -1,12 +1,12 @@
-# `tilt up`: what you save runs on kind as soon as it is compiled. docs/quickstart-kind.md goes through it.
+# `tilt up` rebuilds on every save and deploys to kind. See docs/quickstart-kind.md.
 
 custom_build(
     'quorate.local/quorate',
     'cargo xtask image --profile fast --no-load --tag "$EXPECTED_REF" --output /tmp/quorate.tar && kind load image-archive /tmp/quorate.tar --name quorate',
     deps=['Cargo.lock', 'Cargo.toml', 'cli', 'lab', 'operator', 'workloads', 'xtask'],
-    # The image is in the nodes already, and never in Docker.
+    # The image is loaded directly into the nodes, never into Docker.
     skips_local_docker=True,
-    # The operator is told of it for its members too: it upgrades them, one after another.
+    # The image is also the operator's default for members, so it upgrades them one at a time.
     match_in_env_vars=True,
 )
 

@@ -10,11 +10,11 @@ metadata:
   name: demo
   namespace: default
 spec:
-  # What the keys may take, with every overhead. Beyond it keys go; the member never takes more.
+  # The memory limit of each member, including overhead. Keys are evicted when it is reached.
   memory: 256Mi
 
-  # Each member is a cache by itself (`quorate scale cache demo --replicas 3`): for clients with a ring of their own. Or Cluster:
-  # 3 shards with a replica each are 6 members that are one cache, for every client that knows Redis Cluster.
+  # Standalone members are independent, for clients that shard keys themselves (`quorate scale cache demo --replicas 3`).
+  # With mode Cluster they form one Redis Cluster: 3 shards with one replica each are 6 members.
   #mode: Standalone
   #shards: 1
   #replicas: 1
@@ -30,14 +30,14 @@ spec:
   # Or Lru, Lfu, Arc, Sieve.
   #eviction: S3Fifo
 
-  # Keys expire sooner by up to so much of their time, so that what was written together is not missed together.
+  # Shortens each TTL randomly by up to this percentage, so that keys written together do not expire together.
   #ttlJitterPercent: 0
 
-  # A key that is asked for so often in a second is a hot one, in the metrics.
+  # Requests per second from which the metrics count a key as hot.
   #hotKeyRequests: 1000
 
-  # The image (`image: registry.example.com/cache:0.1.0`) is the operator's own, or on this machine the `quorate-cache`
-  # beside `quorate`, unless you name one.
+  # The image (`image: registry.example.com/cache:0.1.0`) defaults to the operator's, or on this machine to the `quorate-cache`
+  # next to `quorate`.
 
   # Memory is raised to what a full member needs.
   #resources:
@@ -52,7 +52,7 @@ spec:
   #  maxRequestBytes: 16777216
   #  maxOutputBytes: 67108864
 
-  # With `auth: {secretName: NAME}` clients must give the password of that Secret, with `tls: {secretName: NAME}` they speak TLS.
+  # With `auth: {secretName: NAME}` clients need that Secret's password. With `tls: {secretName: NAME}` they use TLS.
 
   #service:
   #  type: ClusterIP
@@ -60,7 +60,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # How many requests are to be served, and how many of them in time: docs/objectives.md.
+  # Availability and latency objectives: see docs/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -76,8 +76,8 @@ spec:
   #  spread: Preferred
   #  terminationGracePeriodSeconds: 30
 
-  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` one member is analysed before others are upgraded, and what does
-  # not do is taken back: docs/rollouts.md.
+  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
+  # and a failed upgrade is rolled back: see docs/rollouts.md.
 
-  # While true the operator changes nothing, and goes on reporting.
+  # If true, the operator makes no changes but still updates the status.
   #paused: false

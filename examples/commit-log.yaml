@@ -1,4 +1,4 @@
-# Topics of records, on brokers that speak Kafka's protocol: kcat, librdkafka and kafka-python use them unchanged.
+# A partitioned log that speaks the Kafka protocol: kcat, librdkafka and kafka-python use it unchanged.
 #
 #   quorate example commitlog | quorate up -f -       on this machine
 #   quorate example commitlog | kubectl apply -f -    on Kubernetes, with the operator running
@@ -10,7 +10,7 @@ metadata:
   name: demo
   namespace: default
 spec:
-  # What is acknowledged is on the disk of this one broker. With `brokers: 3`, now or later, it is on three, and any of them may be lost.
+  # One broker keeps a single copy. With `brokers: 3`, now or later, records have three replicas and any broker may be lost.
   brokers: 1
 
   # Topic defaults; the retention is a week. `autoCreate: false` stops clients from creating a topic by using it.
@@ -18,8 +18,8 @@ spec:
   #  partitions: 4
   #  retentionMs: 604800000
 
-  # The image (`image: registry.example.com/commit-log:0.1.0`) is the operator's own, or on this machine the
-  # `quorate-commit-log` beside `quorate`, unless you name one.
+  # The image (`image: registry.example.com/commit-log:0.1.0`) defaults to the operator's, or on this machine to the
+  # `quorate-commit-log` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.
   #storage:
@@ -39,7 +39,7 @@ spec:
   #  maxRequestBytes: 16777216
   #  maxFetchBytes: 16777216
 
-  # With `tls: {secretName: NAME}` clients speak TLS, and brokers to each other.
+  # With `tls: {secretName: NAME}` client and inter-broker connections use TLS.
 
   #service:
   #  type: ClusterIP
@@ -47,7 +47,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # How many requests are to be served, and how many of them in time: docs/objectives.md.
+  # Availability and latency objectives: see docs/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -63,8 +63,8 @@ spec:
   #  spread: Preferred
   #  terminationGracePeriodSeconds: 30
 
-  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` one member is analysed before others are upgraded, and what does
-  # not do is taken back: docs/rollouts.md.
+  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
+  # and a failed upgrade is rolled back: see docs/rollouts.md.
 
-  # While true the operator changes nothing, and goes on reporting.
+  # If true, the operator makes no changes but still updates the status.
   #paused: false

@@ -13,8 +13,8 @@ spec:
   # 1, 3, 5 or 7; change it at any time (`quorate scale raftcluster demo --replicas 5`).
   members: 3
 
-  # The image (`image: registry.example.com/raft-cluster:0.1.0`) is the operator's own, or on this machine the
-  # `quorate-raft-cluster` beside `quorate`, unless you name one.
+  # The image (`image: registry.example.com/raft-cluster:0.1.0`) defaults to the operator's, or on this machine to the
+  # `quorate-raft-cluster` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.
   #storage:
@@ -53,7 +53,7 @@ spec:
   #  lagBoundEntries: 1000
   #  freeSpaceReserveBytes: 67108864
 
-  # With `tls: {secretName: NAME}` every listener but the health one wants certificates. Decide before you create the
+  # With `tls: {secretName: NAME}` all listeners except health use TLS. Decide before you create the
   # cluster: it cannot be switched on or off later.
 
   #service:
@@ -62,7 +62,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # How many requests are to be served, and how many of them in time: docs/objectives.md.
+  # Availability and latency objectives: see docs/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -78,8 +78,8 @@ spec:
   #  spread: Preferred
   #  terminationGracePeriodSeconds: 30
 
-  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` one member is analysed before others are upgraded, and what does
-  # not do is taken back: docs/rollouts.md.
+  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
+  # and a failed upgrade is rolled back: see docs/rollouts.md.
 
-  # While true the operator changes nothing, and goes on reporting.
+  # If true, the operator makes no changes but still updates the status.
   #paused: false

@@ -10,27 +10,27 @@ metadata:
   name: demo
   namespace: default
 spec:
-  # Who is limited, and how: all rules that hold for a request must allow it.
+  # A request is allowed only if all matching rules allow it.
   rules:
     - name: per-address
-      # Each value of these keys is counted by itself; Envoy's action `remote_address` sends this one.
+      # One counter per value of these descriptor keys. Envoy's action `remote_address` sends this one.
       by: [remote_address]
       # With `byNetwork: {key: remote_address, ipv4: 24, ipv6: 64}` the addresses of one network are counted together.
       limit: 100
-      # Or Minute, Hour, Day, Week, Month, Year; `every: 10` is every ten of them.
+      # Or Minute, Hour, Day, Week, Month, Year. With `every: 10` the period is ten units.
       unit: Second
       every: 1
       # Or LeakyBucket, FixedWindow, SlidingWindow, SlidingLog.
       algorithm: TokenBucket
       # Or Shadow, to try it out. Add `overdraft: true` for costs that are known only after the response.
       mode: Enforce
-      # In mode Cluster: exact, or Lease, Gossip, which need not ask another member each time.
+      # In mode Cluster: Owner is exact; Lease and Gossip decide locally, without forwarding each request.
       sharing: Owner
-      # In mode Cluster, while the member that keeps the limit is away; or Deny, Allow.
+      # The fallback in mode Cluster while a counter's owner is unreachable; or Deny, Allow.
       onPartition: Local
 
-  # One member keeps the limits. In mode Cluster 3 or more keep them together; with PerMember each of several lets as much
-  # through as the rules say.
+  # Standalone has one member. In mode Cluster, 3 or more members share the limits. With PerMember, each member allows
+  # the full limit.
   #mode: Standalone
   #replicas: 1
   # State all three values or none. Once storage is present, its omitted fields default to 10Gi and Retain.
@@ -40,11 +40,11 @@ spec:
   #    whenDeleted: Delete
   #    whenScaled: Delete
 
-  # With true Envoy adds the headers RateLimit and RateLimit-Policy to what it answers.
+  # If true, Envoy adds the headers RateLimit and RateLimit-Policy to its responses.
   #responseHeaders: false
 
-  # The image (`image: registry.example.com/rate-limiter:0.1.0`) is the operator's own, or on this machine the
-  # `quorate-rate-limiter` beside `quorate`, unless you name one.
+  # The image (`image: registry.example.com/rate-limiter:0.1.0`) defaults to the operator's, or on this machine to the
+  # `quorate-rate-limiter` next to `quorate`.
 
   # Memory is raised to what the counters need.
   #resources:
@@ -67,7 +67,7 @@ spec:
   #monitoring:
   #  scrapeAnnotations: true
 
-  # How many requests are to be served, and how many of them in time: docs/objectives.md.
+  # Availability and latency objectives: see docs/objectives.md.
   #slo:
   #  availability: 99.9%
   #  latency: 99%
@@ -83,8 +83,8 @@ spec:
   #  spread: Preferred
   #  terminationGracePeriodSeconds: 30
 
-  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` one member is analysed before others are upgraded, and what does
-  # not do is taken back: docs/rollouts.md.
+  # With `rollout: {steps: [{members: 1, analyseSeconds: 300}]}` a canary is analysed before the other members are upgraded,
+  # and a failed upgrade is rolled back: see docs/rollouts.md.
 
-  # While true the operator changes nothing, and goes on reporting.
+  # If true, the operator makes no changes but still updates the status.
   #paused: false

@@ -86,10 +86,10 @@ fn scale_writes_the_number_and_nothing_that_is_not_allowed() {
     );
     assert_eq!(host.json(&[KIND, "fake"])["spec"]["members"], 5);
     for (replicas, why) in [
-        ("4", "an even number bears no more failures"),
-        ("0", "0 would leave nobody to hold the data"),
+        ("4", "an even number tolerates no more failures"),
+        ("0", "0 would leave no member to hold the data"),
         ("9", "more would only slow every write"),
-        ("-1", "there are no fewer than none"),
+        ("-1", "it cannot be negative"),
     ] {
         let said = host.refused("scale", &[KIND, "fake", "--replicas", replicas]);
         assert!(said.contains(why), "{replicas}: {said}");
@@ -140,7 +140,7 @@ fn a_file_that_does_not_state_the_members_does_not_own_them() {
     assert!(said.contains("\n  members 5 -> 3\n"), "{said}");
     let warned = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(
-        warned.contains("Warning: members 5 -> 3: 2 members go, their data stays"),
+        warned.contains("Warning: members 5 -> 3: 2 members are removed, their data is kept"),
         "{warned}"
     );
     assert_eq!(host.json(&[KIND, "fake"])["spec"]["members"], 3);

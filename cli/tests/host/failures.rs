@@ -21,7 +21,7 @@ fn without_an_up_every_command_says_that_nothing_supervises() {
     ] {
         let said = host.refused(command, arguments);
         assert!(
-            said.contains("nothing supervises") && said.contains("quorate up -f"),
+            said.contains("no `quorate up` runs") && said.contains("quorate up -f"),
             "{command}: {said}"
         );
     }
@@ -32,7 +32,7 @@ fn without_an_up_every_command_says_that_nothing_supervises() {
     host.wait_up();
     assert!(
         host.refused("get", &["pods"])
-            .contains("nothing supervises")
+            .contains("no `quorate up` runs")
     );
     assert!(members.iter().all(|(_, pid)| is_alive(*pid)));
 }

@@ -39,7 +39,7 @@ fn members_of_a_folder_that_moved_are_started_anew_and_write_into_no_other() {
     let after = host.wait_running(3);
     assert!(pids(&after).iter().all(|pid| !pids(&before).contains(pid)));
     assert!(
-        host.said().contains("stopped and started anew"),
+        host.said().contains("killed and restarted"),
         "{}",
         host.said()
     );

@@ -101,16 +101,16 @@
   error: that begins with a letter
 - case: no members
   spec: { members: 0 }
-  error: 0 would leave nobody to hold the data
+  error: 0 would leave no member to hold the data
 - case: an even number of members
   spec: { members: 4 }
-  error: an even number bears no more failures
+  error: an even number tolerates no more failures
 - case: nine members
   spec: { members: 9 }
   error: more would only slow every write
 - case: fewer than none
   spec: { members: -1 }
-  error: there are no fewer than none
+  error: it cannot be negative
 - case: an empty image
   spec: { image: "" }
   error: image must be an image reference without spaces
@@ -134,10 +134,10 @@
   error: storage.storageClassName must be the name of a StorageClass
 - case: an allowed host with a port
   spec: { allowedHosts: ["store.example.com:7070"] }
-  error: allowedHosts must be names in lower case without port
+  error: allowedHosts must be names in lower case without a port
 - case: an allowed host that is all
   spec: { allowedHosts: ["*"] }
-  error: allowedHosts must be names in lower case without port
+  error: allowedHosts must be names in lower case without a port
 - case: an allowed origin without scheme
   spec: { allowedOrigins: [panel.example.com] }
   error: allowedOrigins must be scheme, name and port

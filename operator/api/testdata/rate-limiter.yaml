@@ -75,7 +75,7 @@
 - case: a cluster out of one that is none
   old: {}
   spec: { mode: Cluster }
-  error: mode Cluster cannot be taken on or given up
+  error: mode cannot change to or from Cluster
 - case: certificates from now on, in a cluster
   old: { mode: Cluster, replicas: 3 }
   spec: { mode: Cluster, replicas: 3, tls: { secretName: certificates } }
@@ -90,7 +90,7 @@
 # --- bad, by the guards alone
 - case: a rule without a limit
   spec: { rules: [{ name: a }] }
-  error: "spec.rules[0].limit: must be how many requests there may be"
+  error: "spec.rules[0].limit: must be set to the number of allowed requests"
   by: Guard
 - case: a line that nobody sees as a whole
   spec: { rules: [{ name: a, limit: 1, algorithm: LeakyBucket, sharing: Lease }] }
@@ -98,7 +98,7 @@
   by: Guard
 - case: two rules of one name
   spec: { rules: [{ name: a, limit: 1 }, { name: a, limit: 2 }] }
-  error: "spec.rules[1].name: must be another"
+  error: "spec.rules[1].name: must be unique"
   by: Guard
 - case: a network that is none
   spec: { rules: [{ name: a, limit: 1, when: [{ key: remote_address, network: home }] }] }

@@ -77,7 +77,7 @@ impl Difference {
         if path.contains("retention.") && *after == json!("Delete") {
             let when = path.rsplit('.').next().unwrap_or_default();
             self.warnings.push(format!(
-                "{path} is Delete from now on: the data of members goes {}",
+                "{path} is now Delete: the members' data is deleted {}",
                 match when {
                     "whenScaled" => "when they are scaled in",
                     _ => "with the resource",
@@ -97,11 +97,11 @@ impl Difference {
         {
             let data = match after.pointer("/spec/storage/retention/whenScaled") {
                 Some(policy) if policy == "Delete" => "with their data",
-                _ => "their data stays",
+                _ => "their data is kept",
             };
             let unit = path.last().map_or("members", String::as_str);
             self.warnings.push(format!(
-                "{unit} {old} -> {new}: {} {unit} go, {data}",
+                "{unit} {old} -> {new}: {} {unit} are removed, {data}",
                 old - new
             ));
         }
@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(less.fields, ["members 5 -> 3"]);
         assert_eq!(
             less.warnings,
-            ["members 5 -> 3: 2 members go, their data stays"]
+            ["members 5 -> 3: 2 members are removed, their data is kept"]
         );
         let more = between(&object(3, "Retain"), &object(5, "Retain"));
         assert_eq!((more.fields.len(), more.warnings.len()), (1, 0));

@@ -265,7 +265,7 @@ impl Host for LocalHost {
         let sorts = self.node.store.sorts;
         let resource = sorts
             .of_object(&value)
-            .ok_or_else(|| Failure::Unavailable(format!("this host does not know {kind}")))?;
+            .ok_or_else(|| Failure::Unavailable(format!("this host does not support {kind}")))?;
         let found = audit(&value);
         if let Some(refusal) = found.refusal(&format!("{kind} {name}")) {
             return Err(Failure::Unavailable(refusal));

@@ -131,7 +131,7 @@ impl Mutants {
             );
             let taken = begun.elapsed();
             say(format!(
-                "without a change: {world} in {} s",
+                "baseline: {world} in {} s",
                 taken.as_secs()
             ))?;
             sound.insert(world, taken);
@@ -139,7 +139,7 @@ impl Mutants {
         for subject in &SUBJECTS {
             build_tests(&tree, subject)?;
             let ended = test(&tree, subject, usize::MAX)
-                .with_context(|| format!("without a change {} fails", subject.package))?;
+                .with_context(|| format!("{} fails without a mutant", subject.package))?;
             ensure!(ended == Ended::Itself, "{} hangs", subject.package);
         }
         let begun = Instant::now();

@@ -146,7 +146,7 @@ pub fn deleted_with_its_data(cluster: &Cluster, kind: &str, name: &str) -> Resul
     let refused = cluster.command(&delete).output()?;
     let refusal = String::from_utf8(refused.stderr)?;
     let (_, confirm) = refusal
-        .split_once("say so first: kubectl ")
+        .split_once("first run: kubectl ")
         .with_context(|| format!("the deletion needed no confirmation: {refusal}"))?;
     cluster.kubectl(&confirm.split_whitespace().collect::<Vec<_>>())?;
     cluster.kubectl(&delete).map(drop)

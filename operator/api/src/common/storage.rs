@@ -21,7 +21,7 @@ pub const SIZE_SUFFICES: Rule = (
 /// Volumes cannot shrink.
 pub const SIZE_GROWS: Rule = (
     "!isQuantity(self.size) || !isQuantity(oldSelf.size) || quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0",
-    "storage.size can only grow: to have smaller volumes, make a new cluster and copy the data",
+    "storage.size can only grow: to have smaller volumes, create a new cluster and copy the data",
 );
 
 /// An existing claim cannot change its class. The rule is on the parent, because a rule on an optional field is skipped when the

@@ -48,7 +48,7 @@ pub const THE_LOG_FITS: Rule = (
      || quantity(self.storage.size).asApproximateFloat() \
      >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(self.snapshots.compactAfterBytes)",
     "storage.size must hold limits.freeSpaceReserveBytes and twice snapshots.compactAfterBytes (the log and a snapshot), \
-     or members would refuse every write: raise the one or lower the others",
+     or members would refuse every write: raise the size or lower these settings",
 );
 
 /// A key beyond the limit can be neither read nor deleted.

@@ -121,7 +121,7 @@ fn what_cannot_be_kept_is_refused_and_pods_are_shown_all_the_same() {
     let ready = |pod: &mut Value| pod["status"] = json!({ "ready": true });
     store.edit(&key, None, None, ready).unwrap();
     assert_eq!(store.get(&key).unwrap()["status"]["ready"], true);
-    assert!(store.trouble().unwrap().contains("has space"));
+    assert!(store.trouble().unwrap().contains("has free space"));
     assert!(matches!(
         store.replace("configmaps", config_map("a", "2")),
         Err(StoreError::State(_))

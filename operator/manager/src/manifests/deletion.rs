@@ -30,7 +30,7 @@ pub(super) fn policy(kinds: Registry) -> serde_json::Result<ValidatingAdmissionP
          oldObject.metadata.?annotations[?'{CONFIRMATION}'].orValue('') == oldObject.metadata.name"
     );
     let way_out = format!(
-        "'its volumes and all their data go with ' + oldObject.metadata.name + '; if that is meant, say so first: \
+        "'deleting ' + oldObject.metadata.name + ' also deletes its volumes and all their data; to confirm, first run: \
          kubectl annotate --overwrite ' + request.resource.resource + ' ' + oldObject.metadata.name + ' -n ' + request.namespace + \
          ' {CONFIRMATION}=' + oldObject.metadata.name"
     );

@@ -1,8 +1,8 @@
-/* A producer or a consumer of librdkafka's, which prints what it saw as JSON. Kafka's own tools took both processors for themselves,
- * and tell whole milliseconds; rdkafka_performance counts a record from when it left, and not from when it was due.
+/* A librdkafka producer or consumer that prints its measurements as JSON. Kafka's own tools use both CPUs and report only
+ * whole milliseconds; rdkafka_performance measures from the send time instead of the scheduled time.
  *
- *   clients ADDRESS TOPIC RECORDS                               consumes so many of the first partition
- *   clients ADDRESS TOPIC RECORDS BYTES PER_SECOND [KEY=VALUE]  produces them; 0 a second: as many as go
+ *   clients ADDRESS TOPIC RECORDS                               consumes from the first partition
+ *   clients ADDRESS TOPIC RECORDS BYTES PER_SECOND [KEY=VALUE]  produces; a rate of 0 is unlimited
  */
 
 #include <librdkafka/rdkafka.h>
@@ -12,7 +12,7 @@
 #include <time.h>
 
 static long done;
-/* Of each record, in microseconds; only where there is a pace. */
+/* The latency of each record in microseconds, at a fixed rate only. */
 static long *waited;
 
 static void fail(const char *why) {
@@ -74,7 +74,7 @@ int main(int count, char **words) {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     set(conf, "bootstrap.servers", words[1]);
     set(conf, "socket.nagle.disable", "true");
-    /* With its queue full a consumer would rest for a second. */
+    /* A consumer with a full queue would back off for a second. */
     if (!is_producer) set(conf, "queued.min.messages", "10000000");
     if (!is_producer) set(conf, "queued.max.messages.kbytes", "2097151");
     if (is_producer) rd_kafka_conf_set_dr_msg_cb(conf, delivered);
@@ -86,7 +86,7 @@ int main(int count, char **words) {
     rd_kafka_t *client = rd_kafka_new(is_producer ? RD_KAFKA_PRODUCER : RD_KAFKA_CONSUMER, conf, why, sizeof why);
     if (!client) fail(why);
     rd_kafka_topic_t *topic = rd_kafka_topic_new(client, words[2], NULL);
-    /* To find the leader and to get an id is not measured. */
+    /* Leader discovery and getting a producer ID are not measured. */
     if (is_producer) produce(client, topic, 1, 1, 0);
     done = 0;
     if (pace) waited = calloc(records, sizeof *waited);

@@ -263,7 +263,7 @@ fn expiry_is_reported_and_exported() {
     let problem = tls.problem().unwrap();
     assert_eq!(problem.code, BAD_CERTIFICATES);
     assert!(
-        problem.message.contains("runs out in 23 hours"),
+        problem.message.contains("expires in 23 hours"),
         "{problem:?}"
     );
     let registry = crate::metrics::registry("K", "1").unwrap();
@@ -284,7 +284,7 @@ fn expiry_is_reported_and_exported() {
     let problem = tls.problem().unwrap();
     assert_eq!(problem.code, EXPIRED_CERTIFICATES);
     assert!(
-        problem.message.contains("ran out 3 hours ago"),
+        problem.message.contains("expired 3 hours ago"),
         "{problem:?}"
     );
 }
