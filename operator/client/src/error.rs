@@ -13,9 +13,9 @@ pub enum Error {
     /// The member answered with problem details: it understood, and did not do it.
     #[error("{url} refused ({}): {}{}", problem.status, problem.detail, field_of(problem))]
     Refused {
-        /// What was called.
+        /// The request URL.
         url: String,
-        /// What the member said.
+        /// The problem details.
         problem: Box<Problem>,
     },
     /// No connection, or it broke.
@@ -23,7 +23,7 @@ pub enum Error {
         "cannot reach {url}: {reason}; check that the member is running and the address is correct"
     )]
     Unreachable {
-        /// What was called.
+        /// The request URL.
         url: String,
         /// The innermost causes, outermost first.
         reason: String,
@@ -31,7 +31,7 @@ pub enum Error {
     /// No complete response arrived in time.
     #[error("{url} did not respond within {} ms; the member is stopped, hung or partitioned", after.as_millis())]
     TimedOut {
-        /// What was called.
+        /// The request URL.
         url: String,
         /// The time that was allowed.
         after: Duration,
@@ -41,7 +41,7 @@ pub enum Error {
         "{url} returned {status} with an unexpected body: {reason}; check whether another program uses the port"
     )]
     Foreign {
-        /// What was called.
+        /// The request URL.
         url: String,
         /// The HTTP status.
         status: u16,

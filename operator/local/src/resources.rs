@@ -22,7 +22,7 @@ pub struct ResourceType {
     pub short: Vec<String>,
     /// Who may write it.
     pub writers: Writers,
-    /// What a table of them shows after the name.
+    /// The table columns after the name.
     pub columns: Vec<Column>,
     /// The kind, for a custom resource.
     pub custom: Option<&'static dyn AnyKind>,

@@ -42,7 +42,7 @@ pub enum StateDirError {
     /// A file operation failed.
     #[error("{what} {}: {source}; check that the folder exists, is yours and has free space, or name another with --state-dir", path.display())]
     Io {
-        /// What was tried.
+        /// The failed operation.
         what: &'static str,
         /// On which path.
         path: PathBuf,
@@ -152,7 +152,7 @@ impl StateDir {
         self.root.join("pods")
     }
 
-    /// What one pod needs to run.
+    /// The runtime folder of one pod.
     #[must_use]
     pub fn pod(&self, namespace: &str, name: &str) -> PathBuf {
         self.pods().join(namespace).join(name)

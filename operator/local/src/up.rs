@@ -27,7 +27,7 @@ use crate::store::{ObjectKey, StoreError, now};
 /// How often log sizes are checked.
 const ROTATE_EVERY: Duration = Duration::from_secs(5);
 
-/// What `up` is started with.
+/// The options of `up`.
 #[derive(Debug)]
 pub struct Options {
     /// The resource types that it serves.
@@ -135,7 +135,7 @@ impl Up {
         &self.refused
     }
 
-    /// What it runs.
+    /// Its node.
     #[must_use]
     pub fn node(&self) -> &Arc<Node> {
         &self.node

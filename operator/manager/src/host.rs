@@ -38,7 +38,7 @@ use crate::{CLAIMS, OBJECTS, OWNERS, SIZES, STATUS};
 /// The prefix of our annotations on claims.
 const MARKS: &str = "quorate.dev/";
 
-/// What all resources' hosts share.
+/// Clients, caches and settings shared by the hosts of all resources.
 #[derive(Clone)]
 pub(crate) struct Surroundings {
     pub client: Client,

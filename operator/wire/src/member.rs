@@ -26,7 +26,7 @@ pub struct MemberStatus {
     pub cluster: String,
     /// The identity on this member's disk: 16 hexadecimal digits, drawn when an empty disk was first opened.
     pub incarnation: String,
-    /// What the member is able to do.
+    /// The member's lifecycle state.
     pub state: MemberState,
     /// Why, when `state` is not [`MemberState::Running`]; what to do next.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -39,10 +39,10 @@ pub struct MemberStatus {
     pub ready: bool,
     /// True when any listener that should be protected is not (no certificates were given).
     pub insecure: bool,
-    /// What is wrong although the member runs, and what to do about it.
+    /// Problems of a running member.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<MemberProblem>,
-    /// What a restart of this member would interrupt now. Empty: it may be restarted as far as it knows.
+    /// Reasons not to restart this member now. If empty, it knows of none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restart_blockers: Vec<RestartBlocker>,
     /// In kinds with many leaders: the leadership that this member should have but lacks.
@@ -63,7 +63,7 @@ pub struct MemberStatus {
 /// several times per second.
 pub const MAX_LISTED_GROUPS: usize = 16;
 
-/// What a member is able to do.
+/// A member's lifecycle state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum MemberState {
     /// It has an identity and belongs to no group yet: it waits to be bootstrapped or to be added.

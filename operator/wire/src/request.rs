@@ -32,7 +32,7 @@ pub struct Problem {
     /// A stable name, as `https://quorate.dev/problems/outcome-unknown`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The same in a few words.
+    /// A short summary.
     pub title: String,
     /// The HTTP status.
     pub status: u16,
@@ -46,5 +46,5 @@ pub struct Problem {
     pub leader: Option<String>,
 }
 
-/// What every [`Problem::kind`] begins with.
+/// The prefix of every [`Problem::kind`].
 pub const PROBLEM_BASE: &str = "https://quorate.dev/problems/";

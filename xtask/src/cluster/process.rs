@@ -76,7 +76,7 @@ pub fn that_are_told_of(folder: &str) -> Result<Vec<Pid>> {
     Ok(found.into_iter().map(|(pid, _)| pid).collect())
 }
 
-/// What was in each process' environment when it started.
+/// The initial environment of every process.
 fn environments() -> Result<Vec<(Pid, Vec<u8>)>> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir("/proc")? {

@@ -26,7 +26,7 @@ const CASES: &str = "200000";
 /// The timeout of a part. A part that exceeds it hangs or should be split.
 const PART: Duration = Duration::from_mins(40);
 
-/// What to run.
+/// Options of `cargo xtask soak`.
 #[derive(Debug, clap::Args)]
 pub struct Soak {
     /// The parts to run; all by default.

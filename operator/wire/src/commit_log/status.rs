@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::CommitLogSize;
 
-/// What a broker holds.
+/// A broker's topic, partition and client counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CommitLogMemberStatus {
