@@ -122,7 +122,7 @@ impl Memory {
             let mut owners = owners.into_iter().flatten();
             let behind = owners.any(|owner| Some(owner.uid.as_str()) == resource);
             if behind {
-                unseen.push(format!("that the resource owns pod {uid} no longer"));
+                unseen.push(format!("the removal of the owner reference from pod {uid}"));
             }
             behind
         });
@@ -137,7 +137,7 @@ impl Memory {
                 !marks.iter().all(shows)
             });
             if behind {
-                unseen.push(format!("the marks on claim {uid}"));
+                unseen.push(format!("the annotations on claim {uid}"));
             }
             behind
         });
@@ -146,7 +146,7 @@ impl Memory {
             let answer = answers.values().find(|answer| answer.pod_uid == *uid);
             let behind = answer.is_some_and(|answer| answer.at <= *asked);
             if behind {
-                unseen.push(format!("what the member of pod {uid} was asked for"));
+                unseen.push(format!("the effect of the request to pod {uid}"));
             }
             behind
         });

@@ -45,7 +45,7 @@ impl From<Vec<Invalid>> for Faults {
 }
 
 /// Messages for invalid labels and annotations.
-const NO_KEY: &str = "is no key: write NAME or DOMAIN/NAME, the name of at most 63 letters, digits, '-', '_' and '.'";
+const NO_KEY: &str = "is not a valid key: write NAME or DOMAIN/NAME, where NAME has at most 63 letters, digits, '-', '_' and '.'";
 const NO_VALUE: &str = "must be at most 63 letters, digits, '-', '_' and '.', and begin and end with a letter or digit";
 
 impl Faults {

@@ -25,7 +25,7 @@ pub(crate) fn with_memory(
     let mebibytes = format!("{}Mi", needed / MIB);
     if amount(&resources.limits).is_some_and(|limit| limit < needed) {
         let words = format!(
-            "must be at least {mebibytes} ({parts}), or the kernel would end a member that is full: raise it, or lower {field}"
+            "must be at least {mebibytes} ({parts}), or a full member would be OOM-killed: raise it, or lower {field}"
         );
         faults.add("spec.resources.limits.memory", words);
     } else if amount(&resources.requests).is_none_or(|request| request < needed) {

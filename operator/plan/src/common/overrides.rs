@@ -19,11 +19,11 @@ const ROOT: &str = "spec.podOverrides";
 pub(crate) const MEMBER: &str = "member";
 const ADDRESS: &str = "members listen on their pod's own address";
 const IDENTITY: &str = "peers find a member by the name that the StatefulSet gives";
-const ACCOUNT: &str = "members have a ServiceAccount of their own, without rights";
+const ACCOUNT: &str = "members use their own ServiceAccount, which has no permissions";
 const RESTRICTED: &str = "the restricted security profile forbids it";
 const OWN_SECURITY: &str =
     "every container gets what the restricted security profile demands, and no more";
-const PROBES: &str = "the operator counts on its own probes";
+const PROBES: &str = "the operator depends on its own probes";
 const START: &str = "the operator starts the members; add another container for your own programs";
 const OWN_LABEL: &str = "labels and annotations of app.kubernetes.io and quorate.dev are the operator's: choose another prefix";
 const SET_LABEL: &str = "the StatefulSet's controller sets it on its pods";
@@ -64,7 +64,7 @@ const FORBIDDEN: &[(Steps, &str)] = &[
     ),
     (
         &["metadata", "finalizers"],
-        "a pod that cannot go stalls every repair",
+        "a pod that cannot be deleted blocks every repair",
     ),
     (&["metadata", "labels", "app.kubernetes.io/*"], OWN_LABEL),
     (&["metadata", "labels", "quorate.dev/*"], OWN_LABEL),
@@ -89,7 +89,7 @@ const FORBIDDEN: &[(Steps, &str)] = &[
     (&["spec", "hostNetwork"], ADDRESS),
     (&["spec", "hostPID"], RESTRICTED),
     (&["spec", "hostIPC"], RESTRICTED),
-    (&["spec", "os"], "members are programs for Linux"),
+    (&["spec", "os"], "members run only on Linux"),
     (&["spec", "hostname"], IDENTITY),
     (&["spec", "hostnameOverride"], IDENTITY),
     (&["spec", "setHostnameAsFQDN"], IDENTITY),
@@ -132,7 +132,7 @@ const FORBIDDEN: &[(Steps, &str)] = &[
     ),
     (
         &["spec", "containers", "member", "env", "QUORATE_*"],
-        "use the fields of the spec: what begins so is the operator's",
+        "use the fields of the spec: this prefix is reserved for the operator",
     ),
     (
         &[
@@ -282,7 +282,7 @@ impl Overrides {
         let template = match serde_json::from_value::<PodTemplateSpec>(given.clone()) {
             Ok(template) => template,
             Err(error) => {
-                faults.add(ROOT, format!("is no PodTemplateSpec: {error}"));
+                faults.add(ROOT, format!("is not a valid PodTemplateSpec: {error}"));
                 return Self::default();
             }
         };
@@ -378,7 +378,7 @@ fn misunderstood(path: &str, given: &Value, understood: &Value, faults: &mut Fau
                     None if value.is_null() => misunderstood(&path, value, &Value::Null, faults),
                     None => faults.add(
                         path,
-                        "is not a field of a PodTemplateSpec; look for a slip in its name",
+                        "is not a field of a PodTemplateSpec; check its spelling",
                     ),
                     Some(understood) => misunderstood(&path, value, understood, faults),
                 }
@@ -460,7 +460,7 @@ fn once(path: &str, list: &Value, faults: &mut Faults) {
     let mut keys = BTreeSet::new();
     for (key, _) in children(list) {
         if !keys.insert(key) {
-            faults.add(format!("{path}.{key}"), "is there twice: leave one out");
+            faults.add(format!("{path}.{key}"), "appears twice: remove one");
         }
     }
 }

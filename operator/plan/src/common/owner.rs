@@ -52,7 +52,7 @@ impl Owner {
         if uid.is_empty() {
             faults.add(
                 "metadata.uid",
-                "is missing: the host gives one to a resource before it works on it",
+                "is missing: the API server assigns it when the resource is created",
             );
         }
         Self {

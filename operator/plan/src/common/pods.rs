@@ -36,14 +36,14 @@ pub(crate) fn checked(pods: &Pods, faults: &mut Faults) -> Checked<Pods> {
         }
         let lasts = toleration.toleration_seconds.is_some();
         if lasts && toleration.effect.as_deref() != Some("NoExecute") {
-            let words = "goes with effect NoExecute only: leave it out";
+            let words = "requires effect NoExecute: remove it";
             faults.add(format!("{path}.tolerationSeconds"), words);
         }
     }
     faults.labels("spec.pods.nodeSelector", &pods.node_selector);
     let class = pods.priority_class_name.as_deref();
     if !class.is_none_or(is_dns_subdomain) {
-        faults.add("spec.pods.priorityClassName", "is no object's name");
+        faults.add("spec.pods.priorityClassName", "is not a valid object name");
     }
     Checked::new(Pods {
         tolerations: pods.tolerations.iter().map(canonical::toleration).collect(),

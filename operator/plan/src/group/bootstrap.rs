@@ -57,14 +57,14 @@ impl<'a> Group<'a> {
         let (view, pool) = (&self.view, self.view.pool.name.name);
         let step = Step::default().partition(pool, 0);
         if view.is_between_revisions() {
-            let words = "a revision that was never seen to run is given up: the pods are made anew";
+            let words = "recreating the pods, because their revision never ran and was superseded";
             return step
                 .replicas(pool, 0)
                 .and(Step::waits(Reason::FORMING, words));
         }
         // A revert makes the old revision the newest again; the controller leaves a pod alone that is not ready.
         let is_outdated = |member: &Member<'_>| member.pod.is_some() && !view.is_at_update(member);
-        let words = "a pod of a revision that is given up is replaced";
+        let words = "replacing a pod of an abandoned revision";
         step.replicas(pool, view.wanted())
             .and(self.replace_one(is_outdated, words))
     }
@@ -83,7 +83,7 @@ impl<'a> Group<'a> {
             is_left_behind(self, member) || (view.partition() == 0 && !view.is_at_update(member))
         };
         let is_startless = |member: &Member<'a>| is_given_up(member) && member.does_not_start();
-        let words = "a pod that does not start, of a revision that is given up, is replaced";
+        let words = "replacing a pod that fails to start at an abandoned revision";
         step.and(self.replace_one(is_startless, words))
     }
 
@@ -126,7 +126,7 @@ impl<'a> Group<'a> {
             .bootstrap(member, id)
             .filter(|_| planted!(BootstrapWithoutIntent));
         let words = format!(
-            "{} will found the group",
+            "{} will bootstrap the group",
             self.view.pod_name(member.ordinal)
         );
         founder
@@ -150,7 +150,7 @@ impl<'a> Group<'a> {
                 return self.choose(Some(&founder));
             }
             let allowed = allowed.and_then(|()| if in_status { lost(&founder.id) } else { Ok(()) });
-            let words = "the founder is known again from its claim";
+            let words = "restored the bootstrap member from its claim";
             return founder.written(self, false).and(Step::attempt(
                 Reason::FORMING,
                 allowed,
@@ -164,14 +164,14 @@ impl<'a> Group<'a> {
             (marks::FOUNDER.to_owned(), "true".to_owned()),
         ];
         let Some(claim) = member.claim else {
-            return Step::waits(Reason::FORMING, "waiting to see the founder's claim");
+            return Step::waits(Reason::FORMING, "waiting to observe the bootstrap member's claim");
         };
         let pod = view.pod_name(member.ordinal);
         if let Some(mark) = mark(view, claim, annotations.into()) {
-            let words = format!("{pod} is chosen to found the group");
+            let words = format!("{pod} is chosen to bootstrap the group");
             return Step::attempt(Reason::FORMING, allowed, words, [mark]);
         }
-        let words = format!("{pod} founds the group");
+        let words = format!("{pod} bootstraps the group");
         if founder.asked || planted!(AsksBeforeSayingSo) {
             let ask = self.bootstrap(member, &founder.id);
             return Step::attempt(Reason::FORMING, allowed, words, ask);
@@ -200,7 +200,7 @@ fn lost(founder: &str) -> Result<(), Refusing> {
     refuse(
         Refusal::GroupKnown,
         format!(
-            "the disk of the founder {founder} is gone, and it may have formed the group: delete the resource and create it anew"
+            "the disk of the bootstrap member {founder} is lost, and it may have formed the group: delete the resource and create it again"
         ),
     )
 }

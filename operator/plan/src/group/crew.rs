@@ -78,7 +78,7 @@ impl<'a> Crew<'a> for Group<'a> {
 
     fn price(&self, _: &Member<'a>) -> Option<String> {
         let alone = self.lead.as_ref().is_some_and(Lead::is_alone);
-        let outage = alone.then(|| "a group of one stops serving meanwhile".to_owned());
+        let outage = alone.then(|| "a single-member group is unavailable meanwhile".to_owned());
         outage.or_else(|| self.restarts.impact.clone())
     }
 
@@ -117,7 +117,7 @@ impl<'a> Crew<'a> for Group<'a> {
             return Ok(());
         }
         let words = format!(
-            "the StatefulSet is made anew when all members are healthy; not yet: {}",
+            "recreating the StatefulSet needs all members healthy; waiting for {}",
             names.join(", ")
         );
         refuse(Refusal::QuorumAtRisk, words)

@@ -30,7 +30,7 @@ impl Group<'_> {
             };
             let allowed = may_promote(self, &view.member(ordinal), &learner.id);
             let pod = view.pod_name(ordinal);
-            let words = format!("{pod} holds the log: it becomes a voter");
+            let words = format!("promoting {pod} to voter, because it has caught up");
             let ask = self.ask_leader(lead, request);
             let step = Step::attempt(Reason::JOINING, allowed, words, ask);
             // An unreachable learner may need the upgrade that would otherwise wait for it.
@@ -57,7 +57,7 @@ impl Group<'_> {
             name: pod.clone(),
             address: view.pool.peer_address(view.env, &pod).unwrap_or_default(),
         });
-        let words = format!("{pod} is empty: it becomes a learner");
+        let words = format!("adding the empty member {pod} as a learner");
         let allowed = may_change(self).map(drop);
         Step::attempt(
             Reason::JOINING,

@@ -147,7 +147,7 @@ impl<'a> Lead<'a> {
         };
         match missing.is_empty() {
             true => format!("only {} would be left", names(&left)),
-            false => format!("{} cannot be counted on now", names(&missing)),
+            false => format!("unavailable: {}", names(&missing)),
         }
     }
 

@@ -21,7 +21,7 @@ impl Group<'_> {
         };
         let request = GroupRequest::RaiseLevel(RaiseLevel { level });
         let words = format!(
-            "the group is raised to feature level {level}, which all members know: no earlier version runs on its data any more"
+            "the group is raised to feature level {level}, which all members support. Earlier versions can no longer run on its data"
         );
         Step::acts(self.ask_leader(lead, request)).and(Step::told(Reason::UPGRADING, words))
     }

@@ -21,7 +21,7 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
             let pod = view.pod_name(member.ordinal);
             return refuse(
                 Refusal::GroupKnown,
-                format!("the claim of {pod} knows a group: waiting for its members"),
+                format!("the claim of {pod} belongs to an existing group: waiting for its members"),
             );
         }
     }
@@ -39,7 +39,7 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
                 let why = member.silence.unwrap_or("it has no pod");
                 return refuse(
                     Refusal::MemberSilent,
-                    format!("nobody can tell what is on the disk of {pod}: {why}"),
+                    format!("cannot tell what is on the disk of {pod}: {why}"),
                 );
             }
         }
@@ -52,7 +52,7 @@ pub(super) fn may_change<'g, 'a>(group: &'g Group<'a>) -> Result<&'g Lead<'a>, R
     let Some(lead) = &group.lead else {
         return refuse(
             Refusal::NoLeader,
-            "no member leads with a quorum behind it: nothing is changed before one does",
+            "the group has no leader with a quorum, so nothing is changed",
         );
     };
     if lead.is_changing() {
@@ -82,14 +82,14 @@ pub(super) fn may_promote(
     {
         return refuse(
             Refusal::LearnerBehind,
-            format!("{pod} does not hold the log yet"),
+            format!("{pod} has not caught up yet"),
         );
     }
     if !lead.has_quorum_after_promoting(id) {
         return refuse(
             Refusal::QuorumAtRisk,
             format!(
-                "with {pod} as a voter, those that are healthy would be no quorum: {}",
+                "with {pod} as a voter, the healthy voters would not be a quorum; {}",
                 lead.lacking(&pod)
             ),
         );
@@ -103,14 +103,14 @@ pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), R
     if lead.id == id {
         return refuse(
             Refusal::LeaderInPlace,
-            format!("{pod} leads: leadership is handed over first"),
+            format!("{pod} is the leader: leadership must be transferred first"),
         );
     }
     if !planted!(RemovesTheUnreachable) && !lead.has_quorum_after_removing(id) {
         return refuse(
             Refusal::QuorumAtRisk,
             format!(
-                "without {pod} the healthy voters would be no quorum: {}",
+                "without {pod} the healthy voters would not be a quorum; {}",
                 lead.lacking(pod)
             ),
         );
@@ -136,7 +136,7 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
         return refuse(
             Refusal::QuorumAtRisk,
             format!(
-                "without {pod} the healthy, caught-up voters would be no quorum: {}",
+                "without {pod} the healthy, caught-up voters would not be a quorum; {}",
                 lead.lacking(&pod)
             ),
         );
@@ -144,7 +144,7 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
     if lead.id == voter.id {
         return refuse(
             Refusal::LeaderInPlace,
-            format!("{pod} leads: leadership is handed over first"),
+            format!("{pod} is the leader: leadership must be transferred first"),
         );
     }
     Ok(())
@@ -162,7 +162,7 @@ pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Ref
     };
     if !lead.has_quorum_without(Some(&voter.id)) {
         let words = format!(
-            "{pod} is damaged, and its disk may be needed, for the others are no healthy quorum: {}",
+            "{pod} is damaged, but its disk is kept, because the others are not a healthy quorum; {}",
             lead.lacking(&pod)
         );
         return refuse(Refusal::QuorumAtRisk, words);
@@ -178,7 +178,7 @@ pub(super) fn may_replace_disk(group: &Group<'_>, member: &Member<'_>) -> Result
     };
     let pod = group.view.pod_name(member.ordinal);
     let words = format!(
-        "the disk of {pod} is of no use to the group, but holds {beside}: delete its claim and its pod if others have all of that"
+        "the disk of {pod} is unusable for the group, but holds {beside}: delete its claim and its pod if other members have copies"
     );
     refuse(Refusal::QuorumAtRisk, words)
 }

@@ -32,15 +32,15 @@ impl<'a> Group<'a> {
         match member.state().filter(|_| stays) {
             Some(MemberState::Damaged) => {
                 let why = member.status.and_then(|status| status.reason.as_deref());
-                let why = why.unwrap_or("it does not say why");
+                let why = why.unwrap_or("no reason reported");
                 let (becomes, allowed, acts) = match self.set_aside(member) {
                     Some(acts) => (
-                        "what is on its disk is set aside",
+                        "quarantining its data",
                         may_wipe(self, member),
                         acts,
                     ),
                     None => (
-                        "its disk is replaced, with what is on it",
+                        "replacing its disk and deleting its data",
                         may_replace_disk(self, member),
                         wipe(member),
                     ),
@@ -50,12 +50,12 @@ impl<'a> Group<'a> {
             }
             // Its data is quarantined. It generates a new identity when it restarts.
             Some(MemberState::Removed) => {
-                let words = format!("{pod} starts anew, with what was on its disk set aside");
+                let words = format!("restarting {pod} as an empty member; its old data is quarantined");
                 Step::attempt(Reason::REPAIRING, Ok(()), words, restart(member))
             }
             Some(MemberState::Empty) if self.is_spent(member) => {
                 let words = format!(
-                    "{pod} was removed before the group ever reached it: its empty disk is replaced"
+                    "{pod} was removed before it joined the group: replacing its empty disk"
                 );
                 let allowed = may_replace_disk(self, member);
                 Step::attempt(Reason::REPAIRING, allowed, words, wipe(member))
@@ -91,7 +91,7 @@ impl<'a> Group<'a> {
         };
         let pod = self.view.pod_name(ordinal);
         let words = format!(
-            "{pod} has another disk, or another identity on it: the earlier one, {}, is removed",
+            "{pod} has a new disk or identity: removing its old identity {} from the group",
             configured.id
         );
         let allowed = may_remove(self, &pod, &configured.id);
@@ -106,7 +106,7 @@ impl<'a> Group<'a> {
         };
         let (id, name, address) = (&stranger.id, &stranger.name, &stranger.address);
         let words = format!(
-            "the learner {name} ({id}) at {address} is no member of this cluster: it is removed"
+            "the learner {name} ({id}) at {address} is not a member of this cluster: removing it"
         );
         let allowed = may_remove(self, name, id);
         Step::attempt(

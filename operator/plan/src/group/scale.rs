@@ -44,7 +44,7 @@ impl Group<'_> {
         if replicas < wanted && all_vote {
             let allowed = may_change(self).and_then(|_| may_populate(view, replicas + 1));
             let is_allowed = allowed.is_ok();
-            let words = format!("{} is made", view.pod_name(replicas));
+            let words = format!("creating {}", view.pod_name(replicas));
             let step = Step::attempt(Reason::SCALING, allowed, words, None);
             return match is_allowed {
                 false => step,
@@ -70,10 +70,10 @@ impl Group<'_> {
         }
         // Once the pod is gone, only its claim's annotations show that the member has left.
         if !self.mark().actions.is_empty() {
-            return Step::waits(Reason::SCALING, "waiting to see the claims marked");
+            return Step::waits(Reason::SCALING, "waiting to observe the claims' annotations");
         }
         let partition = view.base(self.floor()).partition.min(wanted);
-        Step::waits(Reason::SCALING, format!("{wanted} pods are enough"))
+        Step::waits(Reason::SCALING, format!("scaling in to {wanted} pods"))
             .replicas(pool, wanted)
             .partition(pool, partition)
     }
@@ -82,7 +82,7 @@ impl Group<'_> {
     fn scale_in(&self, ordinal: i32) -> Step {
         if planted!(ScaleInShrinksFirst) {
             let pool = self.view.pool.name.name;
-            return Step::waits(Reason::SCALING, "its pod goes").replicas(pool, ordinal);
+            return Step::waits(Reason::SCALING, "removing its pod").replicas(pool, ordinal);
         }
         let Some(lead) = &self.lead else {
             return Step::default();
@@ -108,7 +108,7 @@ impl Group<'_> {
             return step;
         }
         let acts = self.remove(lead, ordinal, &last.id);
-        let words = format!("{pod} leaves the group");
+        let words = format!("removing {pod} from the group");
         Step::attempt(Reason::SCALING, allowed, words, acts)
     }
 }

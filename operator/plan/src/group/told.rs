@@ -24,7 +24,7 @@ pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
         } else {
             Reason::FORMING
         },
-        brief: "no member leads".to_owned(),
+        brief: "the group has no leader".to_owned(),
         trouble: formed.then(|| without_leader(group)),
     })
 }
@@ -55,7 +55,7 @@ fn without_leader(group: &Group<'_>) -> String {
         member.state() == Some(MemberState::Running) && member.group(group.spec.number).is_some()
     });
     let left: Vec<_> = left.map(|member| view.pod_name(member.ordinal)).collect();
-    let mut words = "no member leads with a quorum behind it".to_owned();
+    let mut words = "the group has no leader with a quorum".to_owned();
     if view.set.is_none() && view.pool.paused {
         words += ", and no pod comes back without its StatefulSet while spec.paused is true";
     }
@@ -63,8 +63,8 @@ fn without_leader(group: &Group<'_>) -> String {
         return words;
     }
     words = format!(
-        "{words}, and the disk of {} is empty. Without a quorum nobody can take the lost members' places: bring back the \
-         volumes of enough members, or delete the resource and its claims and begin anew",
+        "{words}, and the disk of {} is empty. Lost members cannot be replaced without a quorum: restore the \
+         volumes of enough members, or delete the resource and its claims and start again",
         names.join(", ")
     );
     if !left.is_empty() {
@@ -91,7 +91,7 @@ pub(super) fn incomplete(group: &Group<'_>) -> Option<Told> {
         return Some((Reason::MEMBER_UNAVAILABLE, words));
     }
     lead.is_changing()
-        .then(|| (Reason::WAITING, "a change is not complete".to_owned()))
+        .then(|| (Reason::WAITING, "a change is in progress".to_owned()))
 }
 
 /// Why a member that responds is not healthy.
@@ -100,7 +100,7 @@ pub(super) fn lacks(group: &Group<'_>, member: &Member<'_>) -> &'static str {
     if said.is_some_and(|said| said.leader.is_none()) {
         "it finds no leader among its peers"
     } else if said.is_some_and(|said| said.caught_up) {
-        "it follows its leader, and never gets ready"
+        "it follows its leader, but does not become ready"
     } else {
         "it does not catch up"
     }

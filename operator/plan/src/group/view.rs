@@ -161,7 +161,7 @@ impl<'a> Group<'a> {
             return None;
         }
         let request = GroupRequest::TransferLeader(quorate_wire::TransferLeader { to });
-        let words = format!("{} hands leadership over", self.view.pod_name(ordinal));
+        let words = format!("transferring leadership away from {}", self.view.pod_name(ordinal));
         let ask = self.ask_leader(lead, request);
         Some(Step::refused(refused.clone()).and(Step::attempt(reason, Ok(()), words, ask)))
     }

@@ -149,7 +149,7 @@ impl Counters<'_, '_> {
             "while a member with the new revision leads".to_owned()
         } else {
             let Count { requests, missed } = others;
-            format!("with the new revision, and {missed} of {requests} with the other")
+            format!("on the new revision, and {missed} of {requests} on the stable one")
         };
         let words = format!(
             "{}: {} of {} {whose}",
@@ -212,7 +212,7 @@ impl Analysis for Counters<'_, '_> {
         let answered: u64 = all.map(|(_, sides)| sides.new.requests).sum();
         if answered < LEAST_ANSWERED {
             let words = format!(
-                "only {answered} requests were answered with the new revision, and fewer than {LEAST_ANSWERED} tell nothing"
+                "the new revision served only {answered} requests, and fewer than {LEAST_ANSWERED} are inconclusive"
             );
             return span.is_over.then_some(Verdict::Unclear(words));
         }
@@ -223,7 +223,7 @@ impl Analysis for Counters<'_, '_> {
             return Some(Verdict::Breaks(words));
         }
         span.is_over.then(|| match as_bad.into_iter().next() {
-            Some((words, _)) => Verdict::Unclear(format!("{words}: it may be none of its faults")),
+            Some((words, _)) => Verdict::Unclear(format!("{words}: the new revision may not be the cause")),
             None => Verdict::Keeps,
         })
     }
@@ -236,6 +236,6 @@ fn hungry(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let is_too_much = u128::from(taken) * 100 > limit * MOST_OF_MEMORY;
     is_too_much.then(|| {
         let (taken, limit) = (taken >> 20, limit >> 20);
-        format!("{pod} takes {taken} MiB of memory, and would be ended at {limit} MiB")
+        format!("{pod} uses {taken} MiB of memory, and would be OOM-killed at {limit} MiB")
     })
 }

@@ -251,16 +251,16 @@ fn fresh<'a>(
     pod: &Pod,
     now: Timestamp,
 ) -> Result<&'a MemberStatus, &'a str> {
-    let answer = observed.members.get(name).ok_or("it was not asked")?;
+    let answer = observed.members.get(name).ok_or("its status was not queried")?;
     let status = answer.status.as_ref().map_err(String::as_str)?;
     if pod.metadata.uid.as_ref() != Some(&answer.pod_uid) && !planted!(BelievesEarlierPods) {
-        return Err("the answer is of an earlier pod");
+        return Err("its last status is from a previous pod");
     }
     if pod.metadata.deletion_timestamp.is_some() {
-        return Err("it is being shut down");
+        return Err("it is terminating");
     }
     if now.duration_since(answer.at).unsigned_abs() > FRESH {
-        return Err("its last answer is too old");
+        return Err("its last status is stale");
     }
     if status.cluster != cluster_id {
         return Err("it belongs to another cluster");

@@ -85,7 +85,7 @@ pub fn finish(pools: &[super::Pool], applied: &Objects<Applied>, status: &mut St
     for ready in conditions.filter(|c| c.type_ == "Ready" && c.status == "True") {
         ready.status = "False".into();
         ready.reason = Reason::WAITING.0.into();
-        ready.message = "the StatefulSet's controller has not seen its latest spec yet".into();
+        ready.message = "the StatefulSet controller has not observed the latest spec yet".into();
     }
 }
 
@@ -140,7 +140,7 @@ fn conditions(
         None => set(
             ConditionType::Progressing,
             false,
-            (Reason::AS_SPECIFIED, "nothing is being changed".to_owned()),
+            (Reason::AS_SPECIFIED, "no change is in progress".to_owned()),
         ),
     }
     match trouble.cloned() {
@@ -148,7 +148,7 @@ fn conditions(
         None => set(
             ConditionType::Degraded,
             false,
-            (Reason::HEALTHY, "nothing is wrong".to_owned()),
+            (Reason::HEALTHY, "no problems were found".to_owned()),
         ),
     }
     match crews.iter().find_map(|crew| unready(*crew, step, trouble)) {
@@ -211,7 +211,7 @@ fn taken_back(view: &View<'_>) -> Option<Told> {
     let (image, name) = (&rollout.target.image, view.pool.owner.name());
     let kind = view.pool.owner.kind().to_ascii_lowercase();
     let words = format!(
-        "the revision with {image} was taken back: {}. The spec still asks for it: change that, or try again with `quorate rollout retry {kind}/{name}`",
+        "the revision with {image} was rolled back: {}. The spec still requests it: change the spec, or retry with `quorate rollout retry {kind}/{name}`",
         why.map_or("", String::as_str)
     );
     Some((Reason::ROLLED_BACK, words))
@@ -240,7 +240,7 @@ fn stopped(crew: &dyn Crew<'_>, step: &Step) -> Option<Told> {
     let pod = view.pod_name(ordinal);
     let why = rollout::lack(crew, &view.member(ordinal));
     let words = format!(
-        "the upgrade stopped at {pod}: {why}. See its log; go back to the earlier spec, or correct it"
+        "the upgrade stopped at {pod}: {why}. See its log, then fix or revert the spec"
     );
     Some((Reason::UPGRADE_STOPPED, words))
 }
@@ -331,7 +331,7 @@ fn unready(crew: &dyn Crew<'_>, step: &Step, trouble: Option<&Told>) -> Option<T
         return Some(trouble.cloned().unwrap_or_else(why));
     }
     if view.lacks_set() && view.pool.paused {
-        let words = "its StatefulSet is gone: it is put back, and pods that go come back, when spec.paused is false";
+        let words = "its StatefulSet is gone: neither it nor deleted pods are recreated until spec.paused is false";
         return Some((Reason::PAUSED, words.to_owned()));
     }
     let busy = step.busy.as_ref();
@@ -359,7 +359,7 @@ fn unready(crew: &dyn Crew<'_>, step: &Step, trouble: Option<&Told>) -> Option<T
         || pace::is_under_way(view)
         || view.replicas() != Some(view.wanted())
     {
-        return Some((Reason::WAITING, "a change is not complete".to_owned()));
+        return Some((Reason::WAITING, "a change is in progress".to_owned()));
     }
     if let Some(told) = taken_back(view) {
         return Some(told);

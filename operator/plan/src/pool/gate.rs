@@ -34,7 +34,7 @@ pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> S
     }
     if views().any(volumes::is_without_set) {
         // This applies even if the resource was paused meanwhile.
-        let step = Step::waits(Reason::GROWING, "a StatefulSet is made around its pods");
+        let step = Step::waits(Reason::GROWING, "recreating the StatefulSet to adopt its pods");
         return only(step, true);
     }
     if let Some(refused) = views().find_map(|view| may_work(view).err()) {
@@ -53,7 +53,7 @@ pub fn round(crews: &[&dyn Crew<'_>], deleting: bool, phases: impl FnOnce() -> S
     if views().any(|view| view.lacks_set()) {
         let step = Step::waits(
             Reason::REPAIRING,
-            "a StatefulSet is put back around its pods",
+            "recreating the deleted StatefulSet to adopt its pods",
         );
         return only(step, true);
     }

@@ -77,7 +77,7 @@ impl<'a> Independent<'a> {
             let words = "waiting to see whether the first revision runs";
             return Step::waits(Reason::FORMING, words);
         }
-        let words = "a revision that was never seen to run is given up: the pods are made anew";
+        let words = "recreating the pods, because their revision never ran and was superseded";
         Step::waits(Reason::FORMING, words)
             .replicas(view.pool.name.name, 0)
             .partition(view.pool.name.name, 0)
@@ -92,11 +92,11 @@ impl<'a> Independent<'a> {
             match member.state() {
                 Some(MemberState::Damaged) if self.view.pool.storage.is_none() => {
                     let words =
-                        format!("{pod} is damaged: its disk is replaced, with what is on it");
+                        format!("{pod} is damaged: replacing its disk and deleting its data");
                     Step::attempt(Reason::REPAIRING, allowed(), words, wipe(member))
                 }
                 Some(MemberState::Removed) => {
-                    let words = format!("{pod} starts anew, with what was on its disk set aside");
+                    let words = format!("restarting {pod} as an empty member; its old data is quarantined");
                     Step::attempt(Reason::REPAIRING, Ok(()), words, restart(member))
                 }
                 _ => left_behind(self, member),
@@ -114,7 +114,7 @@ impl<'a> Independent<'a> {
             let step = Step::attempt(
                 Reason::SCALING,
                 allowed.clone(),
-                format!("{wanted} pods are made"),
+                format!("scaling out to {wanted} pods"),
                 None,
             );
             return match allowed {
@@ -127,7 +127,7 @@ impl<'a> Independent<'a> {
             .range(replicas..)
             .find(|(_, m)| m.pod.is_some());
         if let Some((ordinal, _)) = leaving {
-            let words = format!("waiting for {} to be gone", view.pod_name(*ordinal));
+            let words = format!("waiting for {} to terminate", view.pod_name(*ordinal));
             return Step::waits(Reason::SCALING, words);
         }
         if replicas == wanted {
@@ -137,7 +137,7 @@ impl<'a> Independent<'a> {
         let pod = view.pod_name(last.ordinal);
         let allowed = spares_clients(view).and_then(|()| self.may_lose(&last, Loss::Leave));
         match allowed {
-            Ok(()) => Step::attempt(Reason::SCALING, Ok(()), format!("{pod} goes"), None)
+            Ok(()) => Step::attempt(Reason::SCALING, Ok(()), format!("removing {pod}"), None)
                 .replicas(pool, replicas - 1),
             Err(refused) => self
                 .prepare(&last, Loss::Leave, &refused)
@@ -180,7 +180,7 @@ impl<'a> Independent<'a> {
         }
         let pod = view.pod_name(member.ordinal);
         let why = member.silence.unwrap_or("it has no pod");
-        let words = format!("nobody can tell whether {pod} has work in hand: {why}");
+        let words = format!("cannot tell whether {pod} has work in progress: {why}");
         refuse(Refusal::MemberSilent, words)
     }
 
@@ -231,7 +231,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         let missing = self.missing();
         if let Some(other) = missing.iter().find(|other| **other != member.ordinal) {
             let words = format!(
-                "{} does not serve: no other may go",
+                "{} is not serving, so no other member may be disrupted",
                 self.view.pod_name(*other)
             );
             return refuse(Refusal::MembersMissing, words);
@@ -249,7 +249,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         }
         let pod = self.view.pod_name(member.ordinal);
         let ask = Action::ask(&pod, member, request)?;
-        let words = format!("{pod} is drained before it goes");
+        let words = format!("draining {pod} before its removal");
         let step = Step::attempt(Reason::SCALING, Ok(()), words, [ask]);
         Some(Step::refused(refused.clone()).and(step))
     }
@@ -264,7 +264,7 @@ impl<'a> Crew<'a> for Independent<'a> {
             Some(missing) => {
                 let pod = self.view.pod_name(*missing);
                 let words =
-                    format!("the StatefulSet is made anew when all serve, and {pod} does not");
+                    format!("recreating the StatefulSet needs all members serving, and {pod} is not");
                 refuse(Refusal::MembersMissing, words)
             }
         }
@@ -283,7 +283,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         let nobody = !members.any(|member| self.serves(member));
         nobody.then(|| Outage {
             reason: Reason::FORMING,
-            brief: "no member serves yet".to_owned(),
+            brief: "no member is serving yet".to_owned(),
             trouble: None,
         })
     }
@@ -300,11 +300,11 @@ impl<'a> Crew<'a> for Independent<'a> {
     }
 
     fn lacks(&self, _: &Member<'a>) -> &'static str {
-        "it never gets ready"
+        "it does not become ready"
     }
 
     fn whole(&self) -> String {
-        format!("{} members serve", self.view.wanted())
+        format!("{} members are serving", self.view.wanted())
     }
 
     fn is_to_scale(&self) -> bool {

@@ -111,7 +111,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         };
         Step::notes(begun).and(Step::waits(
             Reason::UPGRADING,
-            "the new revision is about to go to the first members",
+            "starting the rollout of the new revision",
         ))
     }
 
@@ -136,7 +136,7 @@ impl<'p, 'a> Pace<'p, 'a> {
     /// Tracks since when a canary is unhealthy. Breaks with the rollback step after the timeout, or on `abort`.
     fn look_over(&self, old: &Progress) -> ControlFlow<Step, Progress> {
         if self.course.was_told(Word::Abort, old) {
-            return ControlFlow::Break(self.give_up(old, "somebody said so".to_owned()));
+            return ControlFlow::Break(self.give_up(old, "the user aborted the rollout".to_owned()));
         }
         let ailing = self.crews.iter().find_map(|crew| rollout::ailing(*crew));
         let since = old.ails.clone().unwrap_or(Time(self.view.now));
@@ -204,7 +204,7 @@ impl<'p, 'a> Pace<'p, 'a> {
     /// Finishes a step, or pauses if it needs approval.
     fn end(&self, old: &Progress, step: &RolloutStep) -> Step {
         if step.pause {
-            let words = "the step is done, and waits for somebody to say that it goes on";
+            let words = "the step is complete and awaits approval";
             self.ask(old, words.to_owned())
         } else {
             self.next(old)
@@ -215,7 +215,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         if !self.is_anywhere() {
             // A scale-in removed the canaries.
             let turn = self.turn(old, RolloutPhase::Updating, String::new());
-            let words = "no member has the new revision any more: the step begins anew";
+            let words = "no member runs the new revision any more: restarting the step";
             return Step::notes(turn).and(Step::waits(Reason::UPGRADING, words));
         }
         let seconds = step.analyse_seconds.unwrap_or(0).unsigned_abs();
@@ -227,9 +227,9 @@ impl<'p, 'a> Pace<'p, 'a> {
         }
         let is_late = lasts >= wanted + PREPARATION;
         if old.leads && !is_led {
-            let words = "a member with the new revision is to lead while it is analysed";
+            let words = "moving leadership to a member with the new revision for the analysis";
             if is_late {
-                let words = "no member with the new revision came to lead".to_owned();
+                let words = "no member with the new revision became leader".to_owned();
                 return self.ask(old, words);
             }
             let asked = self.crews.iter().map(|crew| steer::leadership(*crew));
@@ -256,7 +256,7 @@ impl<'p, 'a> Pace<'p, 'a> {
                 let judge = analysis.judge_is(old);
                 let by = judge.map_or_else(String::new, |judge| format!(" by {judge}"));
                 let words = format!(
-                    "what members with the new revision answer is judged for {seconds} s{by}"
+                    "the new revision is analysed for {seconds} s{by}"
                 );
                 Step {
                     analysis: analysis.needs(old, span),
@@ -266,7 +266,7 @@ impl<'p, 'a> Pace<'p, 'a> {
             Some(Verdict::Keeps) if !old.leads && self.could_lead() => self.look_at(old, true),
             Some(Verdict::Keeps) if !self.has_reached(step) => {
                 let turn = self.turn(old, RolloutPhase::Updating, String::new());
-                let words = "the members that have the new revision do well: the others of this step get it";
+                let words = "the updated members passed the analysis: updating the rest of this step";
                 Step::notes(turn).and(Step::waits(Reason::UPGRADING, words))
             }
             Some(Verdict::Keeps) => self.end(old, step),
@@ -278,7 +278,7 @@ impl<'p, 'a> Pace<'p, 'a> {
     /// Starts the analysis once the canaries have their share of the load and the baseline counts are known.
     fn begin_analysis(&self, old: &Progress, analysis: &dyn Analysis, is_late: bool) -> Step {
         if let Some((lacks, asked)) = self.crews.iter().find_map(|crew| steer::share(*crew)) {
-            let words = format!("the new revision does not have its share of the work ({lacks})");
+            let words = format!("the new revision does not have its share of the load ({lacks})");
             return match is_late {
                 true => self.ask(old, words),
                 false => asked.and(Step::waits(Reason::ANALYSING, words)),
@@ -289,21 +289,21 @@ impl<'p, 'a> Pace<'p, 'a> {
             Some(begun) => {
                 let judge = analysis.judge_is(&begun);
                 let told = judge.map(|judge| {
-                    let words = format!("the new revision is judged by {judge}");
+                    let words = format!("the new revision is analysed by {judge}");
                     Step::told(Reason::ANALYSING, words)
                 });
-                let words = "what the members answer is counted from now on";
+                let words = "the analysis has started";
                 Step::notes(begun)
                     .and(told.unwrap_or_default())
                     .and(Step::waits(Reason::ANALYSING, words))
             }
             None if is_late => {
-                let words = "members with the new revision do not show what they have counted";
+                let words = "the metrics of members with the new revision cannot be read";
                 self.ask(old, words.to_owned())
             }
             None => Step::waits(
                 Reason::ANALYSING,
-                "members are asked what they have counted",
+                "reading the members' metrics for the baseline",
             ),
         }
     }
@@ -325,7 +325,7 @@ impl<'p, 'a> Pace<'p, 'a> {
             leads,
             ..self.turn(old, RolloutPhase::Analysing, String::new())
         };
-        let words = "the members with the new revision are analysed";
+        let words = "analysing the members with the new revision";
         Step::notes(turn)
             .and(Step::told(Reason::ANALYSING, words))
             .and(Step::waits(Reason::ANALYSING, words))
@@ -337,7 +337,7 @@ impl<'p, 'a> Pace<'p, 'a> {
             leads: false,
             ..self.turn(old, RolloutPhase::Updating, String::new())
         };
-        let words = format!("step {} of the rollout is over", turn.step);
+        let words = format!("step {} of the rollout is complete", turn.step);
         Step::notes(turn)
             .and(Step::told(Reason::UPGRADING, words.clone()))
             .and(Step::waits(Reason::UPGRADING, words))
@@ -348,7 +348,7 @@ impl<'p, 'a> Pace<'p, 'a> {
         let (kind, name) = (self.view.pool.owner.kind(), self.view.pool.owner.name());
         let kind = kind.to_ascii_lowercase();
         let words = format!(
-            "{why}. `quorate rollout promote {kind}/{name}` goes on, `retry` analyses again, `abort` goes back"
+            "{why}. `quorate rollout promote {kind}/{name}` continues, `retry` analyses again, `abort` rolls back"
         );
         let turn = self.turn(old, RolloutPhase::Paused, words.clone());
         Step::notes(turn)
@@ -360,14 +360,14 @@ impl<'p, 'a> Pace<'p, 'a> {
     fn give_up(&self, old: &Progress, why: String) -> Step {
         let was_told = self.course.was_told(Word::Abort, old);
         if !self.can_go_back() {
-            let why = format!("{why}, and nobody knows what ran before: change the spec");
+            let why = format!("{why}, and no stable revision is recorded to roll back to: change the spec");
             return self.stay(old, why);
         }
         if self.rollback() == Rollback::Never && !was_told {
             return self.stay(old, why);
         }
         let turn = self.turn(old, RolloutPhase::RolledBack, why.clone());
-        let words = format!("the new revision is taken back: {why}");
+        let words = format!("rolling back the new revision: {why}");
         Step::notes(turn).and(Step::waits(Reason::ROLLED_BACK, words))
     }
 

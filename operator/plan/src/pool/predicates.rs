@@ -36,7 +36,7 @@ pub fn may_work(view: &View<'_>) -> Result<(), Refusing> {
     if !view.set_is_synced() {
         return refuse(
             Refusal::CachesBehind,
-            "the StatefulSet's controller has not seen its latest spec yet",
+            "the StatefulSet controller has not observed the latest spec yet",
         );
     }
     Ok(())
@@ -86,7 +86,7 @@ fn comes_back(view: &View<'_>, member: &Member<'_>) -> Result<(), Refusing> {
         Some(fault) => {
             let pod = view.pod_name(member.ordinal);
             let words = format!(
-                "{pod} would not come back from a restart: {}",
+                "{pod} could not start after a restart: {}",
                 fault.message
             );
             refuse(Refusal::BadCertificates, words)
@@ -140,8 +140,8 @@ fn is_unblocked<'a>(
     let is_silent = member.status.is_none() && member.is_ready() && !member.is_terminating();
     if is_spared && is_silent && !crew.vouches_for(member) {
         let pod = crew.view().pod_name(member.ordinal);
-        let why = member.silence.unwrap_or("it was not asked yet");
-        let words = format!("{pod} serves, and does not say whether it is needed: {why}");
+        let why = member.silence.unwrap_or("its status was not queried yet");
+        let words = format!("{pod} is Ready, but its restart blockers are unknown: {why}");
         return refuse(Refusal::MemberSilent, words);
     }
     if let Some(reason) = crew.sole_copy(member) {
@@ -174,8 +174,8 @@ pub fn spares_clients(view: &View<'_>) -> Result<(), Refusing> {
         return refuse(Refusal::BudgetUnknown, words);
     }
     let words = format!(
-        "so many requests fail or are slow that somebody is paged: no member is taken away until that ends, or the annotation \
-         {IGNORE_BLOCKERS}: \"true\" says to go on"
+        "the error budget is burning fast enough to page, so no member is restarted or removed. To override, set the annotation \
+         {IGNORE_BLOCKERS}: \"true\""
     );
     refuse(Refusal::BudgetBurns, words)
 }
@@ -193,7 +193,7 @@ pub fn may_renew(crew: &dyn Crew<'_>) -> Result<(), Refusing> {
     } else {
         refuse(
             Refusal::PreviousNotReady,
-            "the StatefulSet is made anew when all its pods are at one revision",
+            "recreating the StatefulSet needs all its pods at one revision",
         )
     }
 }

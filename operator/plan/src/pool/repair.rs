@@ -12,7 +12,7 @@ pub fn left_behind<'a>(crew: &dyn Crew<'a>, member: &Member<'a>) -> Step {
         return Step::default();
     }
     let pod = crew.view().pod_name(member.ordinal);
-    let words = format!("{pod} is not healthy, and its revision is given up: it is replaced");
+    let words = format!("replacing {pod}, which is unhealthy at an abandoned revision");
     Step::attempt(
         Reason::REPAIRING,
         may_replace(crew, member),

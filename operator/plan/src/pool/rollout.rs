@@ -39,7 +39,7 @@ pub fn roll(crew: &dyn Crew<'_>) -> Step {
     if view.publishes {
         return Step::waits(
             Reason::UPGRADING,
-            "the new revision is published, and fenced off",
+            "applying the new revision without restarting pods yet",
         );
     }
     if view.replicas().is_none() {
@@ -109,7 +109,7 @@ pub fn ailing(crew: &dyn Crew<'_>) -> Option<String> {
         let why = match member.restarts() {
             _ if is_late(crew, member) => lack(crew, member),
             restarts if restarts >= MOST_RESTARTS && view.is_at_update(member) => {
-                format!("it ended {restarts} times")
+                format!("it restarted {restarts} times")
             }
             _ => return None,
         };
@@ -151,8 +151,8 @@ fn upgrade(crew: &dyn Crew<'_>, ordinal: i32) -> Step {
                 .and(Step::waits(
                     Reason::UPGRADING,
                     match view.is_taken_back() {
-                        true => format!("{pod} goes back to what ran before{impact}"),
-                        false => format!("{pod} gets the new revision{impact}"),
+                        true => format!("rolling {pod} back to the stable revision{impact}"),
+                        false => format!("updating {pod} to the new revision{impact}"),
                     },
                 ))
                 .partition(pool, ordinal)
@@ -245,7 +245,7 @@ pub fn other_version(view: &View<'_>, member: &Member<'_>) -> Option<String> {
     let wanted = view.pool.release.version.as_ref()?;
     let version = &member.status?.version;
     (version != wanted).then(|| {
-        format!("reports version {version}, not {wanted}: the image is not what its name says")
+        format!("reports version {version}, not {wanted}: the image does not match spec.version")
     })
 }
 

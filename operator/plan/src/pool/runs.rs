@@ -86,7 +86,7 @@ impl Runs<'_, '_> {
                 }
                 (Some(objective), None) => objective.fault.clone(),
                 (None, value) => format!(
-                    "only {:.0} requests were answered with the new revision, by series with its label `{REVISION}`, and fewer than {LEAST_ANSWERED} tell nothing",
+                    "only {:.0} requests were counted for the new revision (by the label `{REVISION}`), and fewer than {LEAST_ANSWERED} are inconclusive",
                     value.unwrap_or_default()
                 ),
             }
@@ -149,7 +149,7 @@ impl Analysis for Runs<'_, '_> {
             }
             _ => span.is_late.then(|| {
                 let words = format!(
-                    "AnalysisRun {name} does not end: nobody runs it, or a controller with another instance id"
+                    "AnalysisRun {name} did not finish. Check that an Argo Rollouts controller with a matching instance ID is running"
                 );
                 Verdict::Unclear(words)
             }),

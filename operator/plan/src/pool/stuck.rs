@@ -54,13 +54,13 @@ pub fn reason(view: &View<'_>) -> Option<Told> {
             let why = unschedulable(view, member)?;
             Some((
                 Reason::POD_UNSCHEDULABLE,
-                format!("{pod} fits on no node: {why}"),
+                format!("{pod} cannot be scheduled: {why}"),
             ))
         })
     });
     found.or_else(|| {
         let denial = view.denial?;
-        let words = format!("a pod cannot be made: {denial}");
+        let words = format!("a pod cannot be created: {denial}");
         Some((Reason::POD_DENIED, words))
     })
 }
@@ -164,7 +164,7 @@ fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<Told> {
         format!("the storage class {class}")
     });
     let words = format!(
-        "the claim {name} ({class}) got no volume yet: see its events, and whether the class and its provisioner are there"
+        "the claim {name} ({class}) is not bound yet. Check its events, and that the class and its provisioner exist"
     );
     Some((Reason::CLAIM_UNBOUND, words))
 }

@@ -80,12 +80,12 @@ pub fn renew(crew: &dyn Crew<'_>, before: &Step) -> Step {
     let unowned = members.filter(|member| !is_owned(view, member));
     let own = unowned.filter_map(|member| own(member, true));
     let mut acts: Vec<_> = own.filter(|_| !planted!(OrphansUnowned)).collect();
-    let mut words = "the pods can be without their StatefulSet".to_owned();
+    let mut words = "adding an owner reference to the pods before recreating their StatefulSet".to_owned();
     if acts.is_empty() {
         let act = set.metadata.name.clone().zip(set.metadata.uid.clone());
         acts.extend(act.map(|(name, uid)| Action::OrphanSet { name, uid }));
         words = format!(
-            "the StatefulSet is made anew, with volumes of {} for members that come later",
+            "recreating the StatefulSet, so that new members get volumes of {}",
             wanted.0
         );
     }
@@ -160,7 +160,7 @@ fn give_back(view: &View<'_>) -> Step {
     if acts.is_empty() {
         return Step::default();
     }
-    let words = "the pods belong to their StatefulSet alone again";
+    let words = "removing the temporary owner reference from the pods";
     Step::attempt(Reason::GROWING, Ok(()), words, acts)
 }
 
@@ -175,7 +175,7 @@ fn own(member: &Member<'_>, owned: bool) -> Option<Action> {
 }
 
 fn growing(pod: &str, size: &Quantity) -> String {
-    format!("the volume of {pod} grows to {}", size.0)
+    format!("expanding the volume of {pod} to {}", size.0)
 }
 
 /// Whether the resource owns the pod beside the StatefulSet.

@@ -293,7 +293,7 @@ impl Kind for Duos {
 fn is_led(group: &Group<'_>) -> Result<(), (Refusal, String)> {
     let lead = group.lead().map(drop);
     lead.ok_or_else(|| {
-        let words = "no controller leads: no worker may go before one does";
+        let words = "the controllers have no leader, so no worker may be disrupted";
         (Refusal::NoLeader, words.to_owned())
     })
 }

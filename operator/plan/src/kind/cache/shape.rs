@@ -26,7 +26,7 @@ pub const POOL: PoolName = PoolName {
 pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(VOTERS as i32),
-    salvage: "no keys are there; make a new cache, and fill it",
+    salvage: "it holds no keys; create a new cache and fill it",
     beside: None,
 };
 

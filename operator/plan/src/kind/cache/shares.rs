@@ -79,14 +79,14 @@ pub(super) fn share_out(resource: &Cache, group: &Group<'_>, before: &Step) -> S
         // Usually another part of the spec changed.
         return Step::acts(ask);
     }
-    let words = format!("the keys are shared out to {} shards", wanted.shards);
+    let words = format!("assigning the slots to {} shards", wanted.shards);
     Step::attempt(reason, Ok(()), words, ask)
 }
 
 fn under_way(layout: &CacheLayout) -> String {
     match layout.misplaced_slots {
-        0 => "members take over what others hold".to_owned(),
-        slots => format!("{slots} of 16384 slots are on their way to other shards"),
+        0 => "members are taking over shards from others".to_owned(),
+        slots => format!("{slots} of 16384 slots are migrating to other shards"),
     }
 }
 

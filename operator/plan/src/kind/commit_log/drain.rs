@@ -57,7 +57,7 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
             0 => Step::default(),
             moving => Step::waits(
                 Reason::SCALING,
-                format!("{moving} partitions are on their way from brokers that go to others"),
+                format!("{moving} partitions are being reassigned from the leaving brokers"),
             ),
         };
     }
@@ -72,7 +72,7 @@ pub(super) fn drain(resource: &CommitLog, group: &Group<'_>, before: &Step) -> S
         // Usually another part of the spec changed.
         return Step::acts(ask);
     }
-    let words = format!("{stay} brokers take over what the others keep");
+    let words = format!("reassigning all partitions to the {stay} remaining brokers");
     Step::attempt(Reason::SCALING, Ok(()), words, ask)
 }
 

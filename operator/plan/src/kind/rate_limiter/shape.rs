@@ -26,7 +26,7 @@ pub const POOL: PoolName = PoolName {
 pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(VOTERS as i32),
-    salvage: "nothing but counters is there; make a new rate limiter",
+    salvage: "it holds only counters; create a new rate limiter",
     beside: None,
 };
 
