@@ -1,4 +1,4 @@
-//! Claims: one for each template and ordinal, made with the first pod that needs it and kept when the pod goes.
+//! PersistentVolumeClaims: one per template and ordinal, created with the first pod and kept when it is deleted.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ pub(crate) fn of_pod(set: &StatefulSet, pod: &str) -> Vec<PersistentVolumeClaim>
         .collect()
 }
 
-/// The claims of a pod that goes for good, changed so that they go with it, where the policy says so.
+/// The claims of a scaled-in pod with the pod as their owner, if the retention policy deletes them.
 pub(crate) fn of_condemned(
     set: &StatefulSet,
     pod: &Pod,

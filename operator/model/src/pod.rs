@@ -1,4 +1,4 @@
-//! Pods: how the controller makes them, and what it asks of them.
+//! How the StatefulSet controller creates, inspects and adopts pods.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaimVolumeSource, Pod, PodTemplateSpec, Volume};
@@ -51,7 +51,7 @@ pub fn is_ready(pod: &Pod) -> bool {
             .any(|c| c.type_ == "Ready" && c.status == "True")
 }
 
-/// Whether the pod has been Ready for that long; until when it must stay so otherwise is in its Ready condition.
+/// Whether the pod has been Ready for `min_ready_seconds`.
 pub(crate) fn is_available(pod: &Pod, min_ready_seconds: i32, now: Timestamp) -> bool {
     if min_ready_seconds == 0 {
         return is_ready(pod);
@@ -71,7 +71,7 @@ pub(crate) fn is_available(pod: &Pod, min_ready_seconds: i32, now: Timestamp) ->
         })
 }
 
-/// Whether the pod has ended for good (evicted, or its node rebooted): the controller makes it anew.
+/// Whether the pod is in a terminal phase (evicted, or its node rebooted). The controller recreates it.
 pub(crate) fn has_ended(pod: &Pod) -> bool {
     matches!(phase(pod), "Failed" | "Succeeded")
 }
@@ -155,8 +155,8 @@ pub(crate) fn owner(set: &StatefulSet) -> OwnerReference {
     }
 }
 
-/// Makes a set the controller of a pod that nobody controls, if it has the set's name and labels, as the controller does
-/// at the beginning of a round with what an earlier set of the name left. Says whether it did.
+/// Adopts a pod without a controller if its name and labels match, as the controller does at the start of a sync.
+/// Returns whether it did.
 pub fn adopt(set: &StatefulSet, pod: &mut Pod) -> bool {
     let selector = set.spec.as_ref().map(|spec| &spec.selector);
     let wanted = selector.and_then(|selector| selector.match_labels.as_ref());

@@ -1,4 +1,4 @@
-//! One round of the StatefulSet controller.
+//! One sync of the StatefulSet controller.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 
 use crate::{claim, pod, revision};
 
-/// What differs between releases of Kubernetes.
+/// The feature gates that differ between Kubernetes releases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     /// The feature gate `MaxUnavailableStatefulSet`, on by default since 1.35: an update then waits for any unavailable
@@ -24,7 +24,7 @@ pub struct Rules {
 pub enum Change {
     /// Creates a claim.
     CreateClaim(PersistentVolumeClaim),
-    /// Makes a pod the owner of its claim, so that both go together.
+    /// Makes a pod the owner of its claim, so that both are deleted together.
     UpdateClaim(PersistentVolumeClaim),
     /// Creates a pod.
     CreatePod(Box<Pod>),
@@ -32,23 +32,23 @@ pub enum Change {
     DeletePod {
         /// Its name.
         name: String,
-        /// The pod that was seen.
+        /// The observed pod's UID.
         uid: String,
     },
 }
 
-/// What came of a round.
+/// The result of a sync.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// In this order.
+    /// The changes, in order.
     pub changes: Vec<Change>,
     /// To be written to the set.
     pub status: StatefulSetStatus,
-    /// All revisions that are kept, in place of those that were given.
+    /// The revisions to keep, replacing the given ones.
     pub revisions: Vec<ControllerRevision>,
 }
 
-/// A set that the model does not follow.
+/// A StatefulSet feature that the model does not support.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field} is not supported here; use {instead}")]
 pub struct Unsupported {
@@ -58,9 +58,8 @@ pub struct Unsupported {
     pub instead: &'static str,
 }
 
-/// One round. `revisions`, `pods` and `claims` are those of the set; a pod that was just created by the host may have
-/// no status yet. What the round changes is seen by the next one, when the host has carried it out. While a pod is
-/// Ready but not yet for `minReadySeconds`, the host calls again by itself.
+/// Syncs one StatefulSet with its revisions, pods and claims. A new pod may have no status yet. The host executes the changes
+/// before the next sync, and must sync again while a Ready pod waits for `minReadySeconds`.
 pub fn sync(
     rules: Rules,
     set: &StatefulSet,
@@ -215,7 +214,7 @@ impl Round<'_> {
         changes
     }
 
-    /// A pod waits while its claim is being deleted: else it would come back on the volume that is about to go.
+    /// Creates a pod and its claims. It waits for a terminating claim, whose volume is about to be deleted.
     fn create(&self, ordinal: i32, changes: &mut Vec<Change>) {
         let wanted = claim::of_pod(self.set, &pod::pod_name(self.set_name(), ordinal));
         let existing =
@@ -282,7 +281,7 @@ impl Round<'_> {
             conditions: None,
         };
         let all = Some(self.replicas());
-        // The partition has no say in this: an update is complete when every pod has it and is ready.
+        // An update is complete when every pod is updated and ready, whatever the partition.
         if status.updated_replicas == all
             && status.ready_replicas == all
             && Some(status.replicas) == all

@@ -1,5 +1,5 @@
-# What happens to a StatefulSet, one line at a time: the model of quorate-model and the real controller must come to the
-# same after each. Pods of an image whose name begins with `bad` never become ready.
+# Scripted StatefulSet traces. The model in quorate-model and the real controller must reach the
+# same state after each step. Pods of an image whose name begins with `bad` never become ready.
 #
 #   scale: N         partition: N      image: NAME       change: {several of these in one write}
 #   delete: N        the pod of this ordinal            lose: N     its claim, and then it

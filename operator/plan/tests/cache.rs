@@ -36,7 +36,7 @@ fn desired(shards: i32) -> Desired<Caches> {
     Desired::of(serde_json::from_value(resource).unwrap(), &env).unwrap()
 }
 
-/// So many members, of which the first leads and knows this of the keys.
+/// An observation of `members` members. The first leads and reports this layout.
 fn observed(desired: &Desired<Caches>, members: i32, layout: &CacheLayout) -> Observed {
     let stage = PoolStage {
         replicas: members,
@@ -111,7 +111,7 @@ fn document(desired: &Desired<Caches>, ordinal: i32, layout: &CacheLayout) -> Me
     }
 }
 
-/// How many pods there are to be, what the cluster is asked for, and what is said of it.
+/// The decided replica count, resharding request and progress message.
 fn step(shards: i32, members: i32, layout: &CacheLayout) -> (i32, Option<Value>, String) {
     let desired = desired(shards);
     let observed = observed(&desired, members, layout);
@@ -178,7 +178,7 @@ fn no_member_goes_before_nothing_rests_on_it() {
         };
         assert_eq!(step(2, 6, &layout).0, i32::try_from(needed).unwrap());
     }
-    // What an earlier word led to says nothing of this one.
+    // The result of an earlier generation's request does not count.
     let early = CacheLayout {
         needed: 4,
         ..three()

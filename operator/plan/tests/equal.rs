@@ -1,5 +1,5 @@
-//! Equal is equal, over the registry: whoever writes a default out, or an amount in another way, changes no object and so
-//! restarts nobody. (What `podOverrides` may say in several ways is in `common/canonical.rs`.)
+//! For every kind, stating a default or writing a quantity in other units changes no object, and so restarts no pod.
+//! `common/canonical.rs` tests the same for `podOverrides`.
 #![allow(clippy::unwrap_used)]
 
 use fastrand::Rng;
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 const ROUNDS: u64 = 100;
 
-/// What volumes may have by the rules of all kinds, and what else may be asked for.
+/// Volume sizes that all kinds accept, and other quantities.
 const SIZES: [&str; 4] = ["10Gi", "12800Mi", "20G", "1Ti"];
 const AMOUNTS: [&str; 6] = ["200m", "2", "1500m", "256Mi", "3G", "1Ki"];
 
@@ -38,7 +38,7 @@ fn is_amount(schema: &Value) -> bool {
     schema["x-kubernetes-int-or-string"] == true
 }
 
-/// The spec with each amount drawn anew.
+/// The spec with random quantities.
 fn drawn(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value {
     if is_size(path) {
         return json!(rng.choice(SIZES));
@@ -64,7 +64,7 @@ fn beneath<'s>(schema: &'s Value, name: &str) -> &'s Value {
     properties.unwrap_or(&schema["additionalProperties"])
 }
 
-/// The same said in another way: without what holds by default, with empty lists and maps, amounts in other units.
+/// An equivalent spec: defaults omitted, empty lists and maps added, quantities in other units.
 fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value {
     if is_size(path) || is_amount(schema) {
         return other_units(value.as_str().unwrap(), is_amount(schema), rng);
@@ -97,7 +97,7 @@ fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value 
 fn other_units(amount: &str, may_be_number: bool, rng: &mut Rng) -> Value {
     let nanos = quantity::nanos(&Quantity(amount.to_owned())).unwrap();
     let mut ways = vec![amount.to_owned()];
-    // The rules read sizes, with an arithmetic that ends before ours does.
+    // CEL rules parse sizes, and support fewer units than the operator.
     let readable = |(unit, _): &(&str, u128)| may_be_number || !["m", "e-3", "e3"].contains(unit);
     for (unit, size) in UNITS.into_iter().filter(readable) {
         let thousandths = nanos * 1000;

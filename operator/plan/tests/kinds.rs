@@ -1,6 +1,5 @@
-//! What every kind must do, over the registry: those that ship and those that are for tests. A new kind brings its example (see
-//! `testing::Example`), and golden files by `INSTA_UPDATE=always cargo test -p quorate-plan --test kinds`. What its operator
-//! does with its objects and members is tried in `lab/sim/src/pools`.
+//! Conformance tests for every kind, released or test-only. A new kind supplies a `testing::Example`, and generates its golden
+//! files with `INSTA_UPDATE=always cargo test -p quorate-plan --test kinds`. `lab/sim/src/pools` tests its reconciles.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +71,7 @@ fn faults(kind: &dyn AnyKind, name: &str, spec: Value) -> Vec<Invalid> {
     }
 }
 
-/// The labels at a place of an object.
+/// The labels at a JSON pointer in an object.
 fn labels(object: &Object, pointer: &str) -> Option<BTreeMap<String, String>> {
     let json = serde_json::to_value(object).unwrap();
     let found = json.pointer(pointer)?;
@@ -119,7 +118,7 @@ fn full_names(objects: &[Object]) -> BTreeSet<(&'static str, String)> {
     named.collect()
 }
 
-/// People may call their resources as they like: `a-duo` of a kind `ctl` must not have a set that a Duo `a` has too.
+/// Resource names are arbitrary, so `a-duo` of a kind tagged `ctl` must not collide with a Duo named `a`.
 #[test]
 fn tags_are_short_and_no_names_of_two_resources_make_one_of_a_set() {
     for kind in all() {

@@ -1,4 +1,4 @@
-//! Pools of members without a group, and two pools beside each other, as a table of situations and what is decided in them.
+//! Decision tests for pools without a Raft group, and for resources with two pools.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -19,13 +19,13 @@ const UID: &str = "11111111-2222-3333-4444-555555555555";
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// How a member is.
+/// The state of a member in a scenario.
 #[derive(Clone, Copy, PartialEq)]
 enum How {
     Serves,
-    /// Serves, and has work in hand.
+    /// Serves, and reports a restart blocker.
     Busy,
-    /// Its kubelet says that it serves, and the operator does not reach it.
+    /// Its pod is Ready, but the operator cannot reach it.
     Silent,
     Crashes,
     /// Crashes, and served for a minute before.
@@ -37,7 +37,7 @@ enum How {
 
 use How::{Busy, Crashes, Damaged, Fell, Serves, Silent, Starts};
 
-/// A resource and its world.
+/// A resource and its observed state.
 struct Situation {
     kind: &'static dyn AnyKind,
     resource: Value,
@@ -79,7 +79,7 @@ impl Situation {
         self.kind.validate(&self.resource, &env).unwrap()
     }
 
-    /// What the StatefulSets' controller says of every pool.
+    /// Sets the revisions in every StatefulSet's status.
     fn revisions(&mut self, current: &str, update: &str) {
         for set in self.observed.stateful_sets.values_mut() {
             let status = json!({
@@ -165,13 +165,13 @@ impl Situation {
         self
     }
 
-    /// The user asks for something else.
+    /// Replaces the spec.
     fn asks(mut self, spec: Value) -> Self {
         self.resource["spec"] = spec;
         self
     }
 
-    /// The new revision is published, and has got so far.
+    /// Applies the new revision with this partition.
     fn rolls(mut self, partition: i32) -> Self {
         let wanted = self.desired().build(&Stage::default());
         for object in wanted {
@@ -331,7 +331,7 @@ fn who_has_just_been_made_has_time_to_start_before_the_revision_is_given_up() {
         .asks(herd(3, "2"))
         .rolls(3);
     assert_eq!(starts.decide().member(), (3, 3));
-    // Nobody has made it anew yet.
+    // The pod is not recreated yet.
     starts.observed.pods.remove("demo-hrd-0");
     assert_eq!(starts.decide().member(), (3, 3));
     let mut late = flock(&[Starts, Crashes, Crashes])
@@ -386,7 +386,7 @@ fn controllers_are_upgraded_before_workers() {
     assert_eq!(decided.sets(), expected.into());
 }
 
-/// What is on its volume is nowhere else.
+/// Its volume holds the only copy of its data.
 #[test]
 fn a_damaged_member_that_keeps_data_is_a_persons_to_give_up() {
     let mut situation = team().led();
@@ -442,7 +442,7 @@ fn claims_of_both_pools_are_marked() {
     assert_eq!(decided.acts(), ["MarkClaim", "MarkClaim"]);
 }
 
-/// What `kubectl scale` and the columns go by is of the first pool.
+/// `kubectl scale` and the printer columns use the first pool.
 #[test]
 fn the_first_pool_is_the_one_that_is_counted() {
     let situation = team().led();

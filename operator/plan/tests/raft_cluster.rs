@@ -1,5 +1,5 @@
-//! What is told of a RaftCluster that is wrong, and which of its fields reach the pods. Its cases and golden files are tried
-//! with those of all kinds, in `rules.rs` and `kinds.rs`.
+//! Tests of RaftCluster's validation errors, and of which fields reach the pods. `rules.rs` and `kinds.rs` run its cases and
+//! golden files.
 #![allow(clippy::unwrap_used)]
 
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -94,7 +94,7 @@ fn faults(spec: Value) -> Vec<String> {
         .collect()
 }
 
-/// An API server tells these in words of its own, which a host without one has to find.
+/// An API server checks these itself, so a host without one must do the same.
 #[test]
 fn bounds_that_the_schema_sets_without_a_rule_are_told() {
     let toleration = json!({ "key": "a", "operator": "In", "effect": "NoEntry" });
@@ -123,7 +123,7 @@ fn bounds_that_the_schema_sets_without_a_rule_are_told() {
     }
 }
 
-/// A program that is given such a one never starts, and no kubelet says why.
+/// The container would fail to start without a useful message.
 #[test]
 fn a_variable_that_is_too_long_is_told() {
     let told = |bytes: usize| {
@@ -149,7 +149,7 @@ fn a_size_beyond_reason_is_refused() {
     }
 }
 
-/// A verdict is remembered by UID, and a host judges a change before the resource has it.
+/// Validation results are cached, and an update has the same UID and generation as the stored resource.
 #[test]
 fn a_changed_resource_is_judged_anew() {
     for members in [3, 4, 3, 5, 2] {
@@ -179,7 +179,7 @@ fn labels_that_no_api_server_takes_are_told() {
     assert_eq!(fields, wrong);
 }
 
-/// By the name that the spec has for it, which the member's settings have too.
+/// Each limit has the same key in the spec and in the configuration file.
 #[test]
 fn every_limit_reaches_the_members() {
     let written = |limit: &Limit, value: i64| {

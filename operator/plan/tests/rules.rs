@@ -1,5 +1,4 @@
-//! The rules of every kind's CRD, on the table of cases that its example brings: as an API server runs them, and as
-//! validation does for a host without one.
+//! Runs every kind's table of cases against its CRD rules, both as an API server does and through in-process validation.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
@@ -36,7 +35,7 @@ fn schema(kind: &dyn AnyKind) -> Value {
     serde_json::to_value(schema.open_api_v3_schema.unwrap()).unwrap()
 }
 
-/// What an API server does: decode by the schema (the types stand in for it), judge. All messages, or none.
+/// The errors that an API server would return: decoding (by the Rust types), then the CEL rules.
 fn refusals(kind: &dyn AnyKind, case: &Case, rules: &CompiledSchema) -> (By, Vec<String>) {
     let object = resource(kind, case, &case.spec);
     if let Err(Rejected::Schema(words)) = kind.validate(&object, &env()) {
@@ -84,7 +83,7 @@ fn validation_refuses_every_case_in_the_words_of_its_table() {
             let told = format!("{}, {}: {faults:?}", kind.names().kind, case.case);
             match &case.error {
                 None => assert!(faults.is_empty(), "{told}"),
-                // In words of its own.
+                // Schema errors are worded differently.
                 Some(_) if case.by == By::Schema => assert!(!faults.is_empty(), "{told}"),
                 Some(error) => {
                     assert_eq!(faults.len(), 1, "{told}");
@@ -95,7 +94,7 @@ fn validation_refuses_every_case_in_the_words_of_its_table() {
     }
 }
 
-/// Those of a fragment that kinds share may be broken by the cases of any.
+/// A rule that several kinds share may be covered by a case of any of them.
 #[test]
 fn every_rule_compiles_and_some_case_breaks_it() {
     let (mut rules, mut broken) = (BTreeSet::new(), BTreeSet::new());

@@ -1,4 +1,4 @@
-//! The API server, as far as one resource needs it: UIDs, resource versions, generations, ownership.
+//! A fake API server for one resource: UIDs, resource versions, generations and owner references.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub(super) struct Api {
     pub pods: BTreeMap<String, Pod>,
     pub claims: BTreeMap<String, PersistentVolumeClaim>,
     objects: BTreeMap<(&'static str, String), Object>,
-    /// UIDs of pods that a person took away from whoever owned them.
+    /// UIDs of pods that an external change orphaned.
     freed: BTreeSet<String>,
     /// Something changed that the StatefulSet's controller has not looked at.
     pub touched: bool,
@@ -41,7 +41,7 @@ impl Api {
         self.serial
     }
 
-    /// Makes the resource anew, under another UID than any before it.
+    /// Creates the resource with a new UID.
     pub fn create_resource(&mut self, name: &str, spec: Value, now: Timestamp) {
         let (uid, version) = (format!("resource-{}", self.serial()), self.serial());
         self.resource = Some(json!({
@@ -73,7 +73,7 @@ impl Api {
         }
     }
 
-    /// A user's word on the resource, beside its spec.
+    /// Sets an annotation on the resource.
     pub fn annotate(&mut self, key: &str, text: &str) {
         let version = self.serial().to_string();
         if let Some(resource) = &mut self.resource {
@@ -157,7 +157,7 @@ impl Api {
         Ok(living.clone())
     }
 
-    /// Takes the StatefulSet away from its pods.
+    /// Deletes the StatefulSet and orphans its pods.
     pub fn orphan_set(&mut self, uid: &str) -> bool {
         let is_it = |set: &StatefulSet| set.metadata.uid.as_deref() == Some(uid);
         let found = self.set.take_if(|set| is_it(set)).is_some();
@@ -168,7 +168,7 @@ impl Api {
         found
     }
 
-    /// The same by somebody else's hand.
+    /// Orphans the pods as an external change.
     pub fn orphan_set_by_hand(&mut self, uid: &str) {
         self.orphan_set(uid);
         let free = self.pods.values().filter(|pod| is_free(&pod.metadata));
@@ -190,7 +190,7 @@ impl Api {
             .is_some()
     }
 
-    /// Somebody else's hand on the StatefulSet.
+    /// Sets the replica count as an external change.
     pub fn scale_set_by_hand(&mut self, replicas: i32) {
         let version = self.serial().to_string();
         if let Some(set) = &mut self.set
@@ -211,7 +211,7 @@ impl Api {
     /// One round of the StatefulSet's controller.
     ///
     /// # Errors
-    /// When the builders make a set that the model does not follow.
+    /// If the StatefulSet uses a feature that the model does not support.
     pub fn control(&mut self, now: Timestamp) -> Result<(), String> {
         let Some(set) = &self.set else { return Ok(()) };
         for pod in self.pods.values_mut() {
@@ -300,7 +300,7 @@ impl Api {
         labels.any(|(key, value)| key == OWNER_UID && value == uid)
     }
 
-    /// Everything that the resource owned goes with it; pods that a person took from their owner a person deletes.
+    /// Deletes everything that the resource owned, and the pods that an external change orphaned, as the user would.
     pub fn collect_garbage(&mut self, uid: &str, now: Timestamp) {
         let owned = |metadata: &ObjectMeta| {
             metadata

@@ -1,4 +1,4 @@
-//! When faults have ended, the resource becomes what its spec says.
+//! The convergence check: after the faults end, the resource must match its spec.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -11,7 +11,7 @@ use super::SET;
 use super::world::World;
 
 impl World {
-    /// Why the world is not as specified; nothing when it is.
+    /// How the cluster differs from the spec, if it does.
     pub(super) fn missing(&self) -> Option<String> {
         let wanted = usize::try_from(self.user.members).unwrap_or(0);
         let Some(configuration) = self.group.configuration() else {
@@ -43,7 +43,7 @@ impl World {
             .or_else(|| self.missing_status())
     }
 
-    /// A line for the group, the StatefulSet and each pod, to read after a trace that ended badly.
+    /// Describes the group, the StatefulSet and each pod, for a failed trace.
     pub(super) fn scene(&self) -> String {
         let group = &self.group;
         let mut lines = vec![format!(
@@ -82,7 +82,7 @@ impl World {
         lines.join("\n")
     }
 
-    /// What the resource says it is doing.
+    /// The message of the `Progressing` condition.
     pub(super) fn said(&self) -> &str {
         let status = self
             .api
@@ -131,7 +131,7 @@ impl World {
         }
         let status = self.api.resource.as_ref().map(|it| &it["status"]);
         let stable = status.and_then(|status| status["stable"]["image"].as_str());
-        // A bad version ends where it was taken back.
+        // A bad version must end rolled back.
         let image = match self.user.is_bad() {
             true => stable.unwrap_or_default().to_owned(),
             false => format!("member:{}", self.user.version),
@@ -156,7 +156,7 @@ impl World {
         let conditions = resource
             .pointer("/status/conditions")
             .and_then(Value::as_array);
-        // A bad version ends where it was taken back.
+        // A bad version must end rolled back.
         let (kind, is_bad) = match self.user.is_bad() {
             true => ("Degraded", true),
             false => ("Ready", false),

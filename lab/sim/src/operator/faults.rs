@@ -1,4 +1,4 @@
-//! What goes wrong, and how far: for good only what the group survives.
+//! Fault injection. Permanent faults are limited to what the group survives, unless the run is marked `beyond_survival`.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::nodes::{Ailments, BROKEN, timestamp};
 use super::world::World;
 
 impl World {
-    /// Perhaps one fault.
+    /// Injects at most one random fault.
     pub(super) fn fault(&mut self) {
         if self.rng.u8(..) > 40 {
             return;
@@ -38,8 +38,7 @@ impl World {
         }
     }
 
-    /// What happens between two effects of the operator: the StatefulSet's controller works; a fault that passes; or the
-    /// group is lost as soon as it is there.
+    /// Interleaves events between two effects of the operator: a controller sync, a transient fault, or the loss of a new group.
     pub(super) fn interfere(&mut self) {
         if self.faults_allowed() && self.api.touched && self.rng.u8(..) < 24 {
             self.counters.add("controller between two effects");
@@ -108,7 +107,7 @@ impl World {
         self.trace(|| format!("member cut off: {pod}, for {time} ms"));
     }
 
-    /// Its peers do not reach a learner from the moment when it is one.
+    /// Sometimes isolates a learner as soon as it is added.
     pub(super) fn cut_learner(&mut self, name: &str) {
         if self.faults_allowed() && self.rng.u8(..) < 32 {
             let until = self.now + self.rng.i64(1000..9000);
@@ -118,7 +117,7 @@ impl World {
         }
     }
 
-    /// Who knows the group says nothing, while empty members answer.
+    /// Makes the group's members unreachable for the operator, while empty members still respond.
     fn silence_group(&mut self) {
         let until = self.now + self.rng.i64(1000..6000);
         let nodes = &mut self.nodes;
@@ -142,9 +141,8 @@ impl World {
         self.trace(|| "all members are silent for a while".into());
     }
 
-    /// Whether the group survives that this identity is gone for good: enough sound disks are left for a quorum, of
-    /// both halves in a joint configuration. Before there is a group, nothing is lost with a disk, but for the
-    /// founder's: that one may just have become the group.
+    /// Whether enough healthy disks remain for a quorum without this identity, in both halves of a joint configuration.
+    /// Before the bootstrap only the founder's disk matters, because it may just have become the group.
     fn survives_without(&mut self, id: Id) -> bool {
         let Some(configuration) = self.group.configuration() else {
             return self.spares_founder(id);
@@ -162,7 +160,7 @@ impl World {
         commits && !self.group.electable(&sound).is_empty()
     }
 
-    /// Once it may have been asked; where status is lost, only its claim tells of it.
+    /// False if this is a founder that may have got the bootstrap request. Without status, only its claim shows that.
     fn spares_founder(&self, id: Id) -> bool {
         match self.group_in_status() {
             Some(group) => group["incarnation"] != text(id) || group["asked"] != true,
@@ -187,9 +185,8 @@ impl World {
         self.beyond_survival || self.founder_is_gone()
     }
 
-    /// Whether a founder that was asked to form the group has lost its disk: more than the group survives, since the
-    /// founder is the only voter of what may be a group already. Nobody can tell whether it took writes, so it is left
-    /// to a person.
+    /// Whether a founder lost its disk after the bootstrap request. It may have been the only voter and accepted writes, so
+    /// the operator leaves recovery to the user.
     fn founder_is_gone(&self) -> bool {
         let asked = self
             .group_in_status()
@@ -199,8 +196,8 @@ impl World {
             && asked.is_some_and(|group| !disks.any(|disk| group["incarnation"] == text(disk.id)))
     }
 
-    /// Whether a claim tells of a founder whose disk is gone, where status, which goes now, alone knew that it was never
-    /// asked: from then on it may have been the only voter of a group, whose loss is more than a group of one survives.
+    /// Whether a claim names a founder whose disk is gone. Only status shows that it was never bootstrapped, so losing status
+    /// now makes the group unrecoverable.
     fn mourns_founder(&self) -> bool {
         let mut claims = self.api.claims.values();
         let marked = claims.any(|claim| {
@@ -221,7 +218,7 @@ impl World {
         if self.survives_without(id) {
             return Some((pod, claim, id));
         }
-        // Now and then a founder's disk goes, of which nobody may then make a group again.
+        // Occasionally lose the founder's disk. No second group may be bootstrapped afterwards.
         let founder = self
             .group
             .configuration()
@@ -234,7 +231,7 @@ impl World {
         None
     }
 
-    /// The founder's disk goes before status says that the group is formed: nobody may make another one.
+    /// Loses the founder's disk before status records the bootstrap. No second group may be bootstrapped afterwards.
     fn lose_new_group(&mut self) {
         let unsaid = self
             .group_in_status()
@@ -309,7 +306,7 @@ impl World {
         if self.rng.bool() {
             self.silence_group();
         }
-        // With it goes what a bad version would make way for.
+        // The rollback target is lost with the status.
         self.user.trusts = false;
         self.status_lost = true;
         self.api.set_status(Value::Null);
@@ -329,13 +326,12 @@ impl World {
         let replicas = self.rng.i32(0..8);
         self.counters.add("StatefulSet scaled by hand");
         self.trace(|| format!("somebody scales the StatefulSet to {replicas}"));
-        // Without any pod the controller takes the newest revision for the stable one: if that is broken, nobody
-        // remembers another to come back at.
+        // Without pods, the controller makes the newest revision current. If that is broken, no good one is left.
         self.beyond_survival |= replicas == 0 && self.newest_is_broken();
         self.api.scale_set_by_hand(replicas);
     }
 
-    /// Somebody deletes the StatefulSet and leaves its pods.
+    /// Deletes the StatefulSet externally and orphans its pods.
     fn orphan_by_hand(&mut self) {
         let set = self.api.set.as_ref();
         let Some(uid) = set.and_then(|set| set.metadata.uid.clone()) else {
@@ -346,7 +342,7 @@ impl World {
         self.api.orphan_set_by_hand(&uid);
     }
 
-    /// Somebody asks the leader to add a member that was never made, perhaps under the name of one that was.
+    /// Adds a nonexistent learner externally, possibly under the name of a real member.
     fn add_by_hand(&mut self) {
         let index = self.group.configuration().map(|in_force| in_force.index);
         let (Some(leader), Some(index)) = (self.group.leader, index) else {

@@ -1,5 +1,5 @@
-//! The engine's host in the simulation. The operator may be killed before and after each effect, what it sees may be
-//! old, and what it sends may be lost or come twice.
+//! The engine's host in the simulation. The operator may be killed before and after each effect, its observations may be stale,
+//! and its requests may be lost or duplicated.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) struct SimHost<'w> {
     set: Option<(String, String)>,
     resource_version: String,
     resource_uid: String,
-    /// The operator's process was killed: nothing of it acts any more.
+    /// The operator's process was killed, so no further effect happens.
     pub killed: bool,
 }
 
@@ -37,7 +37,7 @@ impl<'w> SimHost<'w> {
         }
     }
 
-    /// Between any two effects the operator may die, and the world goes on.
+    /// Between two effects, other events may happen and the operator may be killed.
     fn moment(&mut self) -> Result<(), Failure> {
         self.world.interfere();
         self.killed |= self.world.faults_allowed() && self.world.rng.u32(..1000) < 4;
@@ -108,16 +108,16 @@ impl<'w> SimHost<'w> {
         seen.observed.members = self.ask(&seen.observed);
         seen.observed.shown = self.metrics(&seen);
         let world = &mut *self.world;
-        // Those of pods that are gone stay: they may speak for the next one.
+        // Keep the responses of deleted pods, to replay them for their replacements.
         world.answers.extend(seen.observed.members.clone());
-        // Drawn now, because a copy of everything is dear.
+        // Decide now, because cloning the snapshot is expensive.
         let again = faults && world.rng.u8(..) < 24;
         world.stale = again.then(|| (at, seen.clone()));
         self.remember(at, &seen);
         Some(seen)
     }
 
-    /// What members show Prometheus, while that is asked for.
+    /// The members' Prometheus metrics, during an analysis.
     fn metrics(&self, seen: &Snapshot) -> BTreeMap<String, String> {
         let world = &*self.world;
         if !is_analysed(&seen.resource) {
@@ -134,7 +134,7 @@ impl<'w> SimHost<'w> {
         shown.collect()
     }
 
-    /// Each pod's document; now and then the one of a round before, with its time. That of an earlier pod stays longer.
+    /// Each pod's status. Sometimes it replays an older response, more often if that is from a previous pod.
     fn ask(&mut self, observed: &Observed) -> BTreeMap<String, Answer> {
         let world = &mut *self.world;
         let faults = world.faults_allowed();
@@ -183,7 +183,7 @@ impl<'w> SimHost<'w> {
         let spec = seen.resource.get("spec").cloned().unwrap_or_default();
         let repair = needs_repair(&self.world.group, &seen.observed, self.world.now);
         self.count_seen(&seen.observed);
-        // Those of earlier pods, and older ones, are no news to anybody.
+        // The operator must ignore responses that are stale or from previous pods.
         let of_pod = |(name, answer): (&String, &Answer)| {
             let pod = seen.observed.pods.get(name)?;
             let is_its_own = pod.metadata.uid.as_ref() == Some(&answer.pod_uid);
@@ -206,7 +206,7 @@ impl<'w> SimHost<'w> {
         });
     }
 
-    /// States that a decision must be right in.
+    /// Counts the rare states that a run must cover.
     fn count_seen(&mut self, observed: &Observed) {
         let world = &mut *self.world;
         let mut sets = observed.stateful_sets.values();
@@ -346,7 +346,7 @@ impl<'w> SimHost<'w> {
     }
 }
 
-/// Whether a document tells that a voter's disk is gone or damaged.
+/// Whether a member's status shows that a voter's disk is lost or damaged.
 fn needs_repair(group: &Group, observed: &Observed, now: i64) -> bool {
     let Some(configuration) = group.configuration() else {
         return false;
@@ -389,7 +389,7 @@ impl Host for SimHost<'_> {
 
     async fn apply(&mut self, object: Object) -> Result<Object, Failure> {
         let Object::StatefulSet(set) = &object else {
-            // Of the objects without consequence here each is an effect like the others.
+            // Other objects do not affect the simulation, but each apply is a crash point.
             let now = timestamp(self.world.now);
             self.moment()?;
             return self.world.api.apply(object, None, now);
@@ -416,7 +416,7 @@ impl Host for SimHost<'_> {
             let is_around_pods = current.is_none() && !world.api.pods.is_empty();
             let is_anew = current.is_none() && world.api.has_own_claims();
             if seen == current && differs {
-                // A pause in between leaves no pods without one.
+                // Orphaned pods get their StatefulSet back even while the resource is paused.
                 if !is_around_pods {
                     world.judge_now(|judge, _| judge.anything("a StatefulSet is applied"));
                 }
@@ -424,8 +424,7 @@ impl Host for SimHost<'_> {
                 world.trace_set(&set);
             }
             let applied = world.api.apply(object, seen, now);
-            // The first revision is the stable one. If that is broken (no status told of a better one), nobody remembers
-            // another to come back at.
+            // The first revision becomes current. If it is broken and status named no stable one, no good one is left.
             world.beyond_survival |= is_anew && world.newest_is_broken();
             world.counters.add_if("Apply", applied.is_ok());
             applied

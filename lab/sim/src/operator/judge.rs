@@ -1,6 +1,5 @@
-//! What no act of the operator may do. Faults may do worse: a member that was healthy when the operator looked, and
-//! fell since by no act of its own, still counts as healthy; nobody can decide on what happens after he looked. Nor on
-//! what his caches or the members themselves cannot know yet.
+//! Safety invariants for the operator's actions. The operator is held only to what it could know: a member that was healthy
+//! in its observation counts as healthy until the operator itself disrupts it. Lag in caches and members is excused too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +15,8 @@ use super::SET;
 use super::api::Api;
 use super::nodes::{Disk, Nodes};
 
-/// Who knows of a group that this identity is not the founder of: a member, a claim or the status. Where all of them
-/// are gone nothing can tell the operator that there was one, and nothing is left of it either.
+/// A member, claim or status that shows a group with another founder. Without any, nothing is left of that group, and the
+/// operator cannot know of it.
 pub(super) fn who_knows_a_group(api: &Api, nodes: &Nodes, founder: Id) -> Option<String> {
     let member = nodes.disks.values().find(|disk| {
         disk.id != founder && matches!(disk.content, MemberState::Running | MemberState::Damaged)
@@ -38,22 +37,22 @@ pub(super) fn who_knows_a_group(api: &Api, nodes: &Nodes, founder: Id) -> Option
         .or_else(|| status.map(|_| "the status".to_owned()))
 }
 
-/// What the operator saw when it looked last.
+/// Checks each action against what the operator last observed.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Judge {
     healthy_at_read: BTreeSet<Id>,
-    /// When each was healthy last, but for what the operator has disrupted since.
+    /// When each member was last healthy. Members that the operator has disrupted since are removed.
     last_healthy: BTreeMap<Id, i64>,
     /// Members that the operator has allowed the StatefulSet's controller to restart since it looked.
     granted: BTreeSet<Id>,
-    /// Whether a document said that a voter needs repair.
+    /// Whether a member's status showed that a voter needs repair.
     pub repair_needed_at_read: bool,
     pub wanted_at_read: i32,
     pub paused_at_read: bool,
     pub deletes_scaled_at_read: bool,
 }
 
-/// Everything that a judgement looks at.
+/// The state that the checks read.
 pub(super) struct Scene<'a> {
     pub api: &'a Api,
     pub nodes: &'a Nodes,
@@ -89,7 +88,7 @@ impl Scene<'_> {
         self.ids(partition(set)..replicas(set), outdated)
     }
 
-    /// The identities on the disks of such pods.
+    /// The identities on the disks of the matching pods.
     fn ids(&self, ordinals: std::ops::Range<i32>, is: impl Fn(&Pod) -> bool) -> BTreeSet<Id> {
         let pods = ordinals.map(|ordinal| pod_name(&SET, ordinal));
         let pods = pods.filter(|name| self.api.pods.get(name).is_some_and(&is));
@@ -115,14 +114,14 @@ impl Scene<'_> {
 }
 
 impl Judge {
-    /// Remembers who is healthy.
+    /// Records which members are healthy now.
     pub fn watch(&mut self, scene: &Scene<'_>) {
         for id in scene.healthy() {
             self.last_healthy.insert(id, scene.now);
         }
     }
 
-    /// The operator looks, at caches and documents that are as old as that.
+    /// Records an observation whose oldest data is from `as_of`.
     pub fn look(&mut self, scene: &Scene<'_>, as_of: i64) {
         self.watch(scene);
         let healthy = self.last_healthy.iter().filter(|(_, at)| **at >= as_of);
@@ -130,13 +129,13 @@ impl Judge {
         self.granted.clear();
     }
 
-    /// Whoever the StatefulSet's controller may restart by the operator's will.
+    /// The members that the operator has allowed the StatefulSet controller to restart.
     pub fn granted(&self, scene: &Scene<'_>) -> BTreeSet<Id> {
         let set = scene.api.set.as_ref();
         set.map_or_else(BTreeSet::new, |set| &scene.granted(set) | &self.granted)
     }
 
-    /// The StatefulSet's controller has used what it was granted.
+    /// Attributes the controller's restarts of those members to the operator.
     pub fn use_grants(&mut self, scene: &Scene<'_>, granted: &BTreeSet<Id>) {
         let healthy = scene.healthy();
         for id in granted.iter().filter(|id| !healthy.contains(id)) {
@@ -154,7 +153,7 @@ impl Judge {
         &(&scene.healthy() | &self.healthy_at_read) - &self.granted(scene)
     }
 
-    /// Whether these may stop together. Where there is no healthy quorum already, no healthy voter may be taken either.
+    /// Checks that a healthy quorum remains without the victims. If there is none already, no healthy voter may be stopped.
     fn spares(&self, scene: &Scene<'_>, victims: &BTreeSet<Id>, what: &str) -> Result<(), String> {
         let Some(configuration) = scene.configuration() else {
             return Ok(());
@@ -172,7 +171,7 @@ impl Judge {
         Ok(())
     }
 
-    /// Nothing is done to a paused resource.
+    /// Checks that the resource was not paused.
     pub fn anything(&self, what: &str) -> Result<(), String> {
         if self.paused_at_read {
             Err(format!("{what}, though the resource is paused"))
@@ -181,7 +180,7 @@ impl Judge {
         }
     }
 
-    /// A pod is deleted.
+    /// Checks the deletion of a pod.
     pub fn restart(&mut self, scene: &Scene<'_>, pod: &str) -> Result<(), String> {
         let Some(disk) = scene.nodes.disk_of(pod) else {
             return Ok(());
@@ -197,7 +196,7 @@ impl Judge {
         Ok(())
     }
 
-    /// A claim is deleted, and with it a disk.
+    /// Checks the deletion of a claim and its disk.
     pub fn wipe(&mut self, scene: &Scene<'_>, claim: &str) -> Result<(), String> {
         let uid = scene
             .api
@@ -218,12 +217,12 @@ impl Judge {
         Ok(())
     }
 
-    /// The data of a damaged member makes way.
+    /// Checks the quarantine of a damaged member's data.
     pub fn set_aside(&self, scene: &Scene<'_>, pod: &str, disk: &Disk) -> Result<(), String> {
-        self.gives_up(scene, disk, &format!("the data of {pod} makes way"))
+        self.gives_up(scene, disk, &format!("the data of {pod} is quarantined"))
     }
 
-    /// What is on a disk is of no more use to the group.
+    /// Checks that the group can lose the data on a disk.
     fn gives_up(&self, scene: &Scene<'_>, disk: &Disk, what: &str) -> Result<(), String> {
         let seat = scene
             .seat(disk.id)
@@ -232,7 +231,7 @@ impl Judge {
             return Ok(());
         };
         if disk.content == MemberState::Running {
-            return Err(format!("{what}, though it holds the data of a sound voter"));
+            return Err(format!("{what}, though it holds the data of a healthy voter"));
         }
         let base = self.base(scene);
         if !configuration.is_quorum(|id| base.contains(&id) && id != disk.id) {
@@ -241,7 +240,7 @@ impl Judge {
         Ok(())
     }
 
-    /// A StatefulSet is changed: pods may be scaled away, or restarted by its controller.
+    /// Checks a StatefulSet change, which may remove pods or let the controller restart them.
     pub fn apply(&mut self, scene: &Scene<'_>, new: &StatefulSet) -> Result<(), String> {
         let before = scene.api.set.as_ref().map_or(0, replicas);
         for ordinal in before..replicas(new) {
@@ -253,7 +252,7 @@ impl Judge {
             }
         }
         let Some(old) = &scene.api.set else {
-            // Pods that were left without one come under the rules of the new one at once.
+            // A new StatefulSet adopts orphaned pods at once.
             let template = new
                 .spec
                 .as_ref()
@@ -262,7 +261,7 @@ impl Judge {
             let is_other = |pod: &Pod| pod.spec.as_ref().map(image) != wanted;
             let moved = scene.ids(partition(new)..replicas(new), is_other);
             if !moved.is_empty() {
-                return Err("a StatefulSet that is made anew rolls the pods it finds".into());
+                return Err("a recreated StatefulSet restarts the pods that it adopts".into());
             }
             return Ok(());
         };
@@ -308,7 +307,7 @@ impl Judge {
         self.others_are_back(scene, partition(new), replicas(new))
     }
 
-    /// A broken revision stops at one member.
+    /// Checks that the members updated earlier are healthy, so that a broken revision stops at one member.
     fn others_are_back(&self, scene: &Scene<'_>, from: i32, replicas: i32) -> Result<(), String> {
         let Some(configuration) = scene.configuration() else {
             return Ok(());
@@ -327,7 +326,7 @@ impl Judge {
         Ok(())
     }
 
-    /// An identity is added.
+    /// Checks that an added identity was never used before.
     pub fn add(&self, scene: &Scene<'_>, id: Id) -> Result<(), String> {
         let again = scene.group.used.contains(&id) && scene.seat(id).is_none();
         if again {
@@ -337,7 +336,7 @@ impl Judge {
         }
     }
 
-    /// An identity is removed.
+    /// Checks the removal of an identity.
     pub fn remove(&self, scene: &Scene<'_>, id: Id) -> Result<(), String> {
         let Some((configuration, seat)) =
             scene.configuration().and_then(|c| Some((c, c.seat(id)?)))
@@ -352,7 +351,7 @@ impl Judge {
         let stays = ordinal(&SET, &seat.name).is_some_and(|ordinal| ordinal < self.wanted_at_read);
         if sound && stays {
             return Err(format!(
-                "{} is removed, though its disk is sound",
+                "{} is removed, though its disk is healthy",
                 seat.name
             ));
         }
@@ -374,7 +373,7 @@ impl Judge {
         )
     }
 
-    /// A learner becomes a voter.
+    /// Checks the promotion of a learner.
     pub fn promote(&self, scene: &Scene<'_>, id: Id) -> Result<(), String> {
         let Some((configuration, seat)) =
             scene.configuration().and_then(|c| Some((c, c.seat(id)?)))

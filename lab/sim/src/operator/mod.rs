@@ -1,5 +1,5 @@
-//! The operator against simulated members: the engine and the decisions that ship, the pure model of a StatefulSet, an
-//! abstract raft group, and every fault between any two of the operator's effects.
+//! Simulates the real engine and decisions against the StatefulSet model and an abstract Raft group, with faults between any
+//! two effects of the operator.
 
 pub(crate) mod api;
 mod ending;
@@ -15,14 +15,14 @@ use std::sync::LazyLock;
 
 use quorate_plan::{AnyKind, Voters, kinds};
 
-/// See [`crate::Simulation`].
+/// The operator [`crate::Simulation`].
 #[derive(Debug)]
 pub struct Operator;
 
 /// The resource's name.
 const NAME: &str = "a";
 
-/// Its StatefulSet's.
+/// Its StatefulSet's name.
 static SET: LazyLock<String> = LazyLock::new(|| KIND.sets(NAME).swap_remove(0));
 
 /// The kind that is simulated: the first whose members all vote in one group.
@@ -34,7 +34,7 @@ static KIND: LazyLock<&'static dyn AnyKind> = LazyLock::new(|| {
         .expect("a kind ships whose members form a group")
 });
 
-/// The field of its spec that says how many members there shall be: what `scale` writes.
+/// The spec field with the member count, from the scale subresource.
 static COUNT: LazyLock<String> = LazyLock::new(|| {
     let subresources = KIND.crd().spec.versions.remove(0).subresources;
     let scale = subresources.and_then(|those| those.scale);

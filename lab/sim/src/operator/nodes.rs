@@ -1,4 +1,4 @@
-//! The nodes: pods become processes on disks, and processes say what they are.
+//! Simulated nodes: kubelets, member processes, their disks and their status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,20 +15,20 @@ use quorate_wire::{GroupStatus, MemberState, MemberStatus, Part, RestartBlocker,
 use super::api::Api;
 use crate::rollout::{FAULTY_SUFFIX, RequestStats};
 
-/// So long a member and its peers do not notice that they have lost each other.
+/// How long a network partition goes unnoticed, in milliseconds.
 pub(super) const ELECTION_TIMEOUT: i64 = 1000;
 
 /// Images of this version never run.
 pub(crate) const BROKEN: &str = "broken";
 
-/// What is on a volume.
+/// The contents of a volume.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     /// The resource that it was first opened for; members of another do not start on it.
     pub cluster: String,
     pub id: Id,
     pub content: MemberState,
-    /// Damaged data can make way on this disk: its identity can be read, and the disk still takes a mark.
+    /// Whether damaged data can be quarantined: its identity is readable, and the disk is still writable.
     pub can_set_aside: bool,
 }
 
@@ -36,28 +36,28 @@ pub(super) struct Disk {
 pub(super) struct Process {
     pub pod_uid: String,
     pub claim_uid: String,
-    /// When it starts, again where it crashed; in milliseconds.
+    /// When it starts or restarts, in milliseconds.
     starts: i64,
-    /// When it has ended, of a pod that is being deleted.
+    /// When it exits, if its pod is terminating.
     ends: Option<i64>,
     pub running: bool,
     version: String,
     answered: RequestStats,
 }
 
-/// What is wrong with a pod for a while, each until some millisecond.
+/// A pod's transient faults. Each field is the time in milliseconds at which the fault ends.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ailments {
     /// The operator does not reach it.
     pub silent: i64,
-    /// Its peers do not reach it; it says what it knew when that began.
+    /// It is partitioned from its peers.
     pub cut: i64,
     cut_since: i64,
-    /// What a member that is cut off goes on to say: what it knew when it was cut off, its own acts included.
+    /// The group status that an isolated member keeps reporting.
     cut_view: Option<GroupStatus>,
     /// Its disk or its network is slow.
     pub slow: i64,
-    /// It does something that a restart would interrupt.
+    /// It reports a restart blocker.
     pub busy: i64,
 }
 
@@ -92,12 +92,12 @@ impl Nodes {
             .map(|(pod, _)| pod.as_str())
     }
 
-    /// Identities that run, are sound, and reach their peers.
+    /// The identities that run, are undamaged and reach their peers.
     pub fn alive(&self, now: i64) -> BTreeSet<Id> {
         self.sound(|ailments| ailments.cut <= now)
     }
 
-    /// The same, as far as the members themselves can know.
+    /// Like `alive`, but includes members whose isolation is not noticed yet.
     pub fn heard(&self, now: i64) -> BTreeSet<Id> {
         self.sound(|ailments| !ailments.is_known_to_be_cut(now))
     }
@@ -124,10 +124,10 @@ impl Nodes {
             .collect()
     }
 
-    /// Time goes on for kubelets, processes and the group.
+    /// Advances kubelets, processes and the group.
     ///
     /// # Errors
-    /// When the group lost what it had committed.
+    /// If committed entries are lost.
     pub fn step(
         &mut self,
         api: &mut Api,
@@ -146,7 +146,7 @@ impl Nodes {
         Ok(())
     }
 
-    /// A kubelet sees new pods, and pods that are to go.
+    /// Lets the kubelets notice new and terminating pods.
     fn admit(&mut self, api: &Api, rng: &mut Rng, now: i64) {
         for (name, pod) in &api.pods {
             let claim = api.claims.get(&format!("data-{name}"));
@@ -202,8 +202,7 @@ impl Nodes {
         }
     }
 
-    /// A process opens its disk: an empty one gets an identity, a removed one sets its data aside and gets another.
-    /// On the disk of another resource it does not start.
+    /// Starts processes. An empty or removed disk gets a new identity. A process does not start on another resource's disk.
     fn start(&mut self, cluster: &str, rng: &mut Rng, now: i64) {
         for process in self.processes.values_mut() {
             if process.running
@@ -247,13 +246,13 @@ impl Nodes {
         process.answered = RequestStats::default();
         process.starts = now + rng.i64(200..5000);
         if let Some(ailments) = self.ailments.get_mut(pod) {
-            // One that is cut off has heard of nobody when it is back.
+            // An isolated member restarts without a leader.
             ailments.cut_since = now - ELECTION_TIMEOUT;
         }
         true
     }
 
-    /// The content of a disk is gone; the claim is the same.
+    /// Erases a disk and keeps its claim.
     pub fn wipe(&mut self, pod: &str, group: &mut Group) {
         let Some(process) = self.processes.get_mut(pod) else {
             return;
@@ -264,7 +263,7 @@ impl Nodes {
         }
     }
 
-    /// Clients ask everyone that is ready.
+    /// Sends client traffic to every ready member.
     fn answer(&mut self, group: &Group) {
         let leader = group.leader.and_then(|id| self.pod_of(id));
         let leader = leader.and_then(|pod| self.processes.get(pod));
@@ -282,7 +281,7 @@ impl Nodes {
         }
     }
 
-    /// What a member that runs has answered, if the operator reaches it.
+    /// A running member's request counts, if the operator reaches it.
     pub fn answered(&self, pod: &str, now: i64) -> Option<RequestStats> {
         let process = self.processes.get(pod).filter(|process| process.running)?;
         let ailments = self.ailments.get(pod);
@@ -290,7 +289,7 @@ impl Nodes {
         (!is_silent).then_some(process.answered)
     }
 
-    /// What the leader tells: an empty member that it is one, a removed one that it is none.
+    /// Lets running members learn from the leader that they were added or removed.
     fn hear(&mut self, group: &mut Group, rng: &mut Rng, now: i64) {
         let (Some(_), Some(in_force)) = (group.leader, group.configuration().cloned()) else {
             return;
@@ -369,7 +368,7 @@ impl Nodes {
         }
     }
 
-    /// The peers of a pod lose it: it learns nothing more, and goes on telling what it knew then.
+    /// Partitions a pod from its peers. It keeps reporting its last view of the group.
     pub fn cut(&mut self, pod: &str, group: &Group, now: i64, until: i64) {
         let heard = self.heard(now);
         let running = self
@@ -383,7 +382,7 @@ impl Nodes {
         ailments.cut = until;
     }
 
-    /// The member's document, or why there is none.
+    /// The member's status, or the error of the request.
     pub fn status(&mut self, pod: &str, group: &Group, now: i64) -> Result<MemberStatus, String> {
         let heard = self.heard(now);
         let process = self
@@ -485,7 +484,7 @@ fn leaderless(mut view: GroupStatus) -> GroupStatus {
     view
 }
 
-/// A moment of the simulation.
+/// Converts simulated milliseconds to a timestamp.
 pub(crate) fn timestamp(now: i64) -> Timestamp {
     Timestamp::from_millisecond(now).unwrap_or(Timestamp::UNIX_EPOCH)
 }

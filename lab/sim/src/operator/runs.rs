@@ -1,4 +1,4 @@
-//! One seed, and what a long run must reach.
+//! Runs one seed, and lists the coverage that a long run must reach.
 
 use quorate_plan::{Action, Refusal};
 
@@ -8,13 +8,13 @@ use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
 use crate::seeds::{Bug, Failure};
 
-/// How long the world may take to become what is specified, once faults have ended; in milliseconds.
+/// How long the cluster may take to converge after the faults end, in milliseconds.
 const PATIENCE: i64 = 240_000;
 
-/// What need not come back is watched for so long, as nothing may be made in its place; in milliseconds.
+/// How long an unrecoverable group is watched for a second bootstrap, in milliseconds.
 const MOURNING: i64 = 15_000;
 
-/// Beside every action, every request and every refusal of the kind.
+/// The counters to cover, besides the kind's actions, requests and refusals.
 const OTHERS: [&str; 41] = [
     "Apply",
     "WriteStatus",
@@ -111,7 +111,7 @@ impl Simulation for Operator {
     }
 
     fn missing(counters: &Counters) -> Vec<&'static str> {
-        // No resource here has certificates or a Prometheus: the tables of decisions have them.
+        // The simulation has no certificates and no Prometheus. Unit tests cover these refusals.
         let elsewhere = [
             Refusal::BadCertificates,
             Refusal::BudgetBurns,
@@ -120,7 +120,7 @@ impl Simulation for Operator {
         let refusals = KIND.refusals().iter();
         let refusals = refusals.filter(|refusal| !elsewhere.contains(refusal));
         let refusals = refusals.map(|refusal| refusal.name());
-        // All builds know the same here: `pools` has others.
+        // All versions have the same feature level here. The `pools` simulation covers raising it.
         let requests = KIND.requests().iter().copied();
         let requests = requests.filter(|request| *request != "RaiseLevel");
         let acts = Action::NAMES.into_iter().chain(requests);

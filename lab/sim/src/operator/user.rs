@@ -1,4 +1,4 @@
-//! The user: what the resource asks for, and how that changes.
+//! The simulated user, who edits the spec and responds to rollouts.
 
 use fastrand::Rng;
 use quorate_plan::ROLLOUT;
@@ -10,26 +10,26 @@ use super::world::World;
 use super::{COUNT, NAME};
 use crate::rollout::{FAULTY_SUFFIX, Policy, is_bad, user_response};
 
-/// What is asked for, and the next change of mind.
+/// The user's desired spec and the time of the next edit.
 #[derive(Clone, Debug)]
 pub(super) struct User {
     pub members: i32,
     pub version: String,
-    /// To go back to when the version is broken.
+    /// The version to revert to.
     good: String,
     paused: bool,
     policy: Policy,
-    /// A bad version is taken back without the user.
+    /// The user leaves a bad version to the automatic rollback.
     pub trusts: bool,
     retention: (bool, bool),
     releases: u32,
-    /// Of each volume.
+    /// The size of each volume.
     pub gibibytes: u32,
     next: i64,
-    /// Being deleted since; made anew some time later.
+    /// When the deletion of the resource began. It is recreated afterwards.
     deleting: Option<i64>,
     made_anew: bool,
-    /// When the claims that an earlier resource left are cleared away.
+    /// When to delete the claims of the earlier resource.
     clears_claims: Option<i64>,
 }
 
@@ -74,12 +74,12 @@ impl User {
         spec
     }
 
-    /// Whether the version does not do.
+    /// Whether the version is broken or faulty.
     pub fn is_bad(&self) -> bool {
         is_bad(&self.version)
     }
 
-    /// Whether nothing is left to be undone by hand.
+    /// Whether the user has nothing left to revert.
     pub fn is_content(&self) -> bool {
         let is_seen_to = !self.is_bad() || self.trusts;
         is_seen_to && !self.paused && self.deleting.is_none()
@@ -126,7 +126,7 @@ impl World {
         self.edit("back to what works");
     }
 
-    /// Answers what an upgrade asks, if it does.
+    /// Responds to a rollout that awaits a command. Returns whether there was one.
     fn answers(&mut self) -> bool {
         let status = self.api.resource.as_ref().map(|it| &it["status"]);
         let said = status.and_then(|status| user_response(status, &self.user.version));
@@ -139,7 +139,7 @@ impl World {
         true
     }
 
-    /// Whether there is a version that could take a bad one's place.
+    /// Whether status has a stable revision to roll back to.
     fn ran(&self) -> bool {
         let resource = self.api.resource.as_ref();
         resource.is_some_and(|it| !it["status"]["stable"].is_null())
@@ -150,9 +150,8 @@ impl World {
         format!("1.0.{}", self.user.releases)
     }
 
-    /// What comes into the user's mind. In moments that are short it is often what those who forgot them did not expect:
-    /// without a StatefulSet nobody carries a change to the pods, and a learner that nobody reached does not know that it
-    /// was removed.
+    /// Picks the next edit, biased towards short, risky windows: a deletion while the pods have no StatefulSet, and scaling
+    /// while a learner is unreached and would not learn of its removal.
     fn whim(&mut self) -> u8 {
         match () {
             () if self.rng.bool() => self.rng.u8(0..20),
@@ -244,8 +243,7 @@ impl World {
         learners.any(|seat| !self.group.held.contains_key(&seat.id))
     }
 
-    /// In the foreground: the resource is there until what it owns is gone. Then the user makes it anew, and later
-    /// clears away what the earlier one left.
+    /// Completes a foreground deletion. The user then recreates the resource, and later deletes the old claims.
     fn finish_deletion(&mut self, since: i64) {
         if self.now - since < 1000 {
             return;

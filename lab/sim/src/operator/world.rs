@@ -1,4 +1,4 @@
-//! One simulated world: an API server, nodes, a raft group, an operator, and a judge.
+//! One simulated cluster: API server, nodes, Raft group, operator and invariant checker.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -21,7 +21,7 @@ use super::{KIND, NAME};
 use crate::controller::Controller;
 use crate::counters::Counters;
 
-/// A request that is delivered once more.
+/// A duplicate of a request, delivered later.
 #[derive(Clone, Debug)]
 pub(super) struct Late {
     pub due: i64,
@@ -39,9 +39,9 @@ pub(super) struct World {
     pub group: Group,
     pub judge: Judge,
     pub counters: Counters,
-    /// What the operator is going to see once more, and when its caches were current.
+    /// A stale observation to replay, with the time at which it was current.
     pub stale: Option<(i64, Snapshot)>,
-    /// What the members answered last.
+    /// The members' last status responses.
     pub answers: BTreeMap<String, Answer>,
     pub late: Vec<Late>,
     pub user: User,
@@ -52,11 +52,11 @@ pub(super) struct World {
     trouble_from: i64,
     /// When they end.
     pub calm_from: i64,
-    /// The resource's status was lost since it was made: of a group whose only disk went nobody knows then.
+    /// Whether the status was ever lost. A group that also lost its only disk then leaves no trace.
     pub status_lost: bool,
-    /// More was lost than a group survives: it must stay safe, but need not come back.
+    /// The faults exceeded what a group survives. It must stay safe, but need not recover.
     pub beyond_survival: bool,
-    /// The first property that did not hold.
+    /// The first violated invariant.
     pub broken: Option<String>,
     print: bool,
     hash: u64,
@@ -69,7 +69,7 @@ impl World {
             max_unavailable_gate: rng.bool(),
         });
         let now = 1_000_000;
-        // Else few seeds would have a group that anything could happen to.
+        // Often delay the faults, or few seeds would get as far as a formed group.
         let trouble_from = now
             + if rng.bool() {
                 rng.i64(2_000..15_000)
@@ -128,7 +128,7 @@ impl World {
         }
     }
 
-    /// Adds what the group went through.
+    /// Adds the group's statistics to the counters.
     pub fn count_group(&mut self) {
         self.counters.add_many("election", self.group.elections);
         self.counters
@@ -166,7 +166,7 @@ impl World {
         });
     }
 
-    /// Asks the judge; the first verdict against the operator ends the seed.
+    /// Runs a check. The first violation ends the seed.
     pub fn judge_now(&mut self, ask: impl FnOnce(&mut Judge, &Scene<'_>) -> Result<(), String>) {
         let scene = Scene {
             api: &self.api,
@@ -183,7 +183,7 @@ impl World {
         self.broken.get_or_insert(what);
     }
 
-    /// 200 milliseconds.
+    /// Advances by 200 milliseconds.
     pub fn tick(&mut self) {
         self.now += 200;
         self.user_acts();
@@ -228,7 +228,7 @@ impl World {
         });
     }
 
-    /// One round of the operator.
+    /// Runs one reconcile.
     fn operate(&mut self) {
         let mut memory = std::mem::take(&mut self.memory);
         let key = Key {
@@ -265,7 +265,7 @@ impl World {
         self.next_round = self.now + pause + self.rng.i64(0..200);
     }
 
-    /// A pod is to go: SIGTERM makes a leader hand over.
+    /// Deletes a pod. On SIGTERM, a leader transfers leadership.
     pub fn stop_pod(&mut self, pod: &str) {
         let Some(uid) = self
             .api
@@ -335,7 +335,7 @@ impl World {
                     return Err("another disk has come into its place".into());
                 }
                 if disk.content == MemberState::Empty {
-                    // Status says whom the operator asked: it may forget that by no act of its own.
+                    // Unless it was lost, status records the earlier bootstrap.
                     let told = (!self.status_lost).then(|| "a status that nobody lost".to_owned());
                     let known = super::judge::who_knows_a_group(&self.api, &self.nodes, disk.id);
                     let known = known.or(told);
@@ -413,7 +413,7 @@ impl World {
         }
     }
 
-    /// Judges a change only if it is going to be made.
+    /// Applies a membership change, and checks it only if the group will accept it.
     fn change(
         &mut self,
         asked: Id,

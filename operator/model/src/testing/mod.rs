@@ -1,4 +1,4 @@
-//! A host just large enough to see the model's rounds through, and scripted traces for it.
+//! A minimal host for the model, and scripted traces.
 #![allow(clippy::unwrap_used)]
 
 mod trace;
@@ -56,11 +56,11 @@ pub struct Objects {
     pub claims: BTreeMap<String, PersistentVolumeClaim>,
 }
 
-/// What the model says is carried out at once.
+/// A host that executes the model's changes immediately.
 #[derive(Clone, Debug)]
 pub struct World {
     rules: Rules,
-    /// What there is.
+    /// The current objects.
     pub objects: Objects,
     /// In seconds; every pod became ready at 0.
     pub(crate) now: i64,
@@ -90,7 +90,7 @@ impl World {
         world
     }
 
-    /// One round, its changes carried out at once; whether anything moved.
+    /// Syncs once and executes the changes. Returns whether anything changed.
     pub fn round(&mut self) -> bool {
         let Objects {
             set,
@@ -130,7 +130,7 @@ impl World {
 
 #[cfg(test)]
 impl World {
-    /// Rounds until nothing moves any more; every pod becomes ready in between.
+    /// Syncs until steady, and makes every pod ready in between.
     pub(crate) fn settle(&mut self) {
         for _ in 0..20 {
             self.round();

@@ -1,5 +1,5 @@
-//! Scripted traces of a set: what happens to it, one step at a time, and what is compared after each. They are replayed on the
-//! real controller, and on the sets of every kind.
+//! Scripted StatefulSet traces, and the state compared after each step. They are replayed against the real controller, and on
+//! the StatefulSets of every kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,20 +15,20 @@ use crate::{Rules, is_terminating, ordinal, revision_of};
 /// All of them, as YAML: a list of [`Trace`].
 pub const TRACES: &str = include_str!("../../testdata/traces.yaml");
 
-/// What happens to a set.
+/// A sequence of events.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Trace {
-    /// In words.
+    /// Its description.
     pub name: String,
-    /// One after another.
+    /// The events, in order.
     pub steps: Vec<Step>,
 }
 
-/// One thing that happens; the number is an ordinal where it is none of members.
+/// One event. Except in `Scale`, the number is an ordinal.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Step {
-    /// So many members.
+    /// Sets the replica count.
     Scale(i32),
     /// Another partition.
     Partition(i32),
@@ -42,9 +42,9 @@ pub enum Step {
     Lose(i32),
     /// The pod is not ready until it recovers.
     Crash(i32),
-    /// See above.
+    /// The pod becomes ready again.
     Recover(i32),
-    /// The pod has ended for good.
+    /// The pod enters the `Failed` phase.
     Fail(i32),
 }
 
@@ -52,7 +52,7 @@ pub enum Step {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Edit {
-    /// So many members.
+    /// The new replica count.
     pub scale: Option<i32>,
     /// Another partition.
     pub partition: Option<i32>,
@@ -60,12 +60,12 @@ pub struct Edit {
     pub image: Option<String>,
 }
 
-/// What is compared: names without the set's own, UIDs only as whether they are others than at the last step.
+/// The compared state. It omits the StatefulSet's name, and reduces UIDs to whether they changed in the last step.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct View {
-    /// By ordinal: the image, and whether it is another pod.
+    /// By ordinal: the image, and whether the pod was replaced.
     pub pods: BTreeMap<i32, (String, bool)>,
-    /// By ordinal: whether it is another claim.
+    /// By ordinal: whether the claim was replaced.
     pub claims: BTreeMap<i32, bool>,
     /// The image of the stable revision.
     pub current: String,
@@ -79,7 +79,7 @@ pub struct View {
     pub updated: i32,
 }
 
-/// A set with nothing in it but what a trace is about.
+/// A minimal StatefulSet for traces.
 #[must_use]
 pub fn plain(name: &str, namespace: &str) -> StatefulSet {
     let claim = json!({ "accessModes": ["ReadWriteOnce"], "storageClassName": "", "resources": { "requests": { "storage": "1Gi" } } });
@@ -121,7 +121,7 @@ pub fn edit(step: &Step) -> Option<Edit> {
 }
 
 impl Objects {
-    /// What there is, beside what there was.
+    /// The compared state, relative to the objects before the step.
     #[must_use]
     pub fn view(&self, before: Option<&Objects>) -> View {
         let name = self.set.metadata.name.as_deref().unwrap();
@@ -174,8 +174,7 @@ fn is_another(old: Option<&ObjectMeta>, new: &ObjectMeta) -> bool {
     old.is_none_or(|old| old.uid != new.uid)
 }
 
-/// What a kubelet would say of this pod of the set, where the members of these ordinals are down. Those of an image whose name
-/// begins with `bad` are never ready.
+/// The kubelet's status for a pod. It is not ready if its ordinal is in `down`, or if its image name begins with `bad`.
 #[must_use]
 pub fn status_of(name: &str, pod: &Pod, down: &BTreeSet<i32>) -> Value {
     let at = ordinal(name, pod.metadata.name.as_deref().unwrap()).unwrap();
@@ -190,7 +189,7 @@ pub fn status_of(name: &str, pod: &Pod, down: &BTreeSet<i32>) -> Value {
     json!({ "phase": "Running", "conditions": [{ "type": "Ready", "status": ready, "lastTransitionTime": since }] })
 }
 
-/// Whether a pod has ended for good.
+/// Whether a pod is in the `Failed` phase.
 #[must_use]
 pub fn is_ended(pod: &Pod) -> bool {
     let phase = pod
@@ -200,23 +199,23 @@ pub fn is_ended(pod: &Pod) -> bool {
     phase == Some("Failed")
 }
 
-/// A trace under way, on the model.
+/// Replays a trace on the model.
 #[derive(Clone, Debug)]
 pub struct Replay {
-    /// The set and what came of it.
+    /// The current state.
     pub world: World,
-    /// The same before the last step.
+    /// The objects before the last step.
     pub before: Option<Objects>,
-    /// Who is not ready.
+    /// The ordinals that are not ready.
     pub down: BTreeSet<i32>,
 }
 
 impl Replay {
-    /// The set as it was made, and everything that follows from it.
+    /// Creates the StatefulSet and lets it settle.
     #[must_use]
     pub fn of(set: StatefulSet) -> Self {
         let mut world = World::new(Rules::default(), set);
-        // Who is ready is available too, however long the set wants that to take.
+        // Far past any `minReadySeconds`.
         world.now = 86_400;
         let mut begun = Self {
             world,
@@ -233,7 +232,7 @@ impl Replay {
         self.world.objects.view(self.before.as_ref())
     }
 
-    /// One step, and everything that follows from it.
+    /// Applies one step and lets the model settle.
     pub fn take(&mut self, step: &Step) {
         let objects = &mut self.world.objects;
         self.before = Some(objects.clone());
@@ -269,7 +268,7 @@ impl Replay {
         self.settle();
     }
 
-    /// Rounds until nothing moves any more.
+    /// Syncs until nothing changes.
     fn settle(&mut self) {
         for _ in 0..60 {
             let moved = self.world.round();

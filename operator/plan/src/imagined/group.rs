@@ -1,6 +1,5 @@
-//! An abstract raft group: one log, who holds how much of it, who leads, which configuration is in force. It decides
-//! nothing to please the operator: a request that a real leader would refuse for the group's sake is carried out here,
-//! so that the operator alone is judged.
+//! An abstract Raft group: one log, each member's match index, the leader and the configurations. It accepts unsafe requests
+//! that a real leader would refuse, so that tests check the operator's own safety.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,26 +9,26 @@ use quorate_wire::{ConfigurationStatus, ConfiguredMember, GroupStatus, Part, Rol
 /// A member's identity.
 pub type Id = u64;
 
-/// A voter that misses more than this is not caught up.
+/// A voter that lags by more entries is not caught up.
 pub const LAG_BOUND: u64 = 100;
 
 /// A member of a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seat {
-    /// Who.
+    /// Its identity.
     pub id: Id,
     /// The member's name.
     pub name: String,
-    /// What it is in the group.
+    /// Its role in the configuration.
     pub part: Part,
 }
 
-/// A configuration, at its place in the log.
+/// A Raft configuration entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Configuration {
-    /// Its place.
+    /// Its log index.
     pub index: u64,
-    /// Who belongs to it.
+    /// Voters and learners.
     pub seats: Vec<Seat>,
 }
 
@@ -46,7 +45,7 @@ impl Configuration {
         self.seats.iter().filter(|seat| seat.part != Part::Learner)
     }
 
-    /// What this identity is in it.
+    /// The member with this identity.
     pub fn seat(&self, id: Id) -> Option<&Seat> {
         self.seats.iter().find(|seat| seat.id == id)
     }
@@ -73,58 +72,58 @@ impl Configuration {
     }
 }
 
-/// What a request came to, where it did not do what it says.
+/// Why a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// Another leads, or nobody.
+    /// The receiver is not the leader.
     NotLeader,
-    /// It was decided on another configuration than the one in force.
+    /// The request names another configuration, or a change is in progress.
     OtherConfiguration,
-    /// Nobody of that identity can do it.
+    /// No eligible member has that identity.
     NoSuchMember,
-    /// The process is gone, or another disk has come into its place.
+    /// The process is gone, or its disk was replaced.
     Gone,
     /// Nothing is damaged.
     Sound,
 }
 
-/// The group.
+/// The state of the whole group.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
     /// The namespace in the addresses of its members.
     namespace: String,
-    /// Nobody writes: the log grows by changes alone.
+    /// No client writes, so only control entries are appended.
     pub is_idle: bool,
-    /// The leader's.
+    /// The current term.
     pub term: u64,
-    /// Who leads.
+    /// The current leader.
     pub leader: Option<Id>,
     /// The last index of the leader's log.
     pub last: u64,
-    /// What a quorum holds.
+    /// The commit index.
     pub commit: u64,
     /// The feature level that it was raised to; 0 if it never was.
     pub level: u32,
-    /// How much of the log each disk holds.
+    /// Each disk's last log index.
     pub held: BTreeMap<Id, u64>,
-    /// Those in the log, the oldest first.
+    /// The configurations in the log, oldest first.
     configurations: Vec<Configuration>,
     /// Identities whose removal is committed.
     pub removed: BTreeSet<Id>,
     /// Every identity that was ever in a configuration.
     pub used: BTreeSet<Id>,
-    /// How often it was bootstrapped.
+    /// The number of bootstraps.
     pub bootstraps: u32,
-    /// How many joint configurations there were.
+    /// The number of joint configurations.
     pub joint_entered: u32,
-    /// How often configurations went with their entries.
+    /// The number of elections that truncated a configuration entry.
     pub rolled_back: u32,
-    /// How often somebody was elected.
+    /// The number of elections won.
     pub elections: u32,
 }
 
 impl Group {
-    /// One that nobody bootstrapped, of members in this namespace.
+    /// A group that is not bootstrapped yet.
     #[must_use]
     pub fn within(namespace: &str) -> Self {
         Group {
@@ -133,13 +132,13 @@ impl Group {
         }
     }
 
-    /// Another in its place.
+    /// A new group in the same namespace.
     #[must_use]
     pub fn anew(&self) -> Self {
         Self::within(&self.namespace)
     }
 
-    /// It is there already, as its leader shows it.
+    /// Initializes the group from a real leader's status.
     pub fn find(&mut self, leader: Id, said: &GroupStatus) {
         let members = &said.configuration.members;
         let seats = members.iter().map(|member| Seat {
@@ -160,7 +159,7 @@ impl Group {
         self.level = said.level;
     }
 
-    /// Makes it a group of one.
+    /// Bootstraps a group of one.
     pub fn bootstrap(&mut self, id: Id, name: &str) {
         self.bootstraps += 1;
         let seats = vec![Seat {
@@ -175,12 +174,12 @@ impl Group {
         self.used.insert(id);
     }
 
-    /// The configuration in force.
+    /// The latest configuration.
     pub fn configuration(&self) -> Option<&Configuration> {
         self.configurations.last()
     }
 
-    /// The configuration that a disk with so much of the log knows.
+    /// The latest configuration in a log that ends at `held`.
     pub fn configuration_at(&self, held: u64) -> Option<&Configuration> {
         self.configurations
             .iter()
@@ -188,14 +187,14 @@ impl Group {
             .find(|configuration| configuration.index <= held)
     }
 
-    /// Whether a voter of this identity would count.
+    /// Whether this member is within [`LAG_BOUND`] of the commit index.
     pub fn is_caught_up(&self, id: Id) -> bool {
         self.held
             .get(&id)
             .is_some_and(|held| held + LAG_BOUND >= self.commit)
     }
 
-    /// Time goes on. `alive` are the identities whose processes reach each other; `slow` of them take little.
+    /// Advances by one tick. The `alive` members reach each other, and the `slow` ones replicate little.
     ///
     /// # Errors
     /// When committed entries are lost.
@@ -220,7 +219,7 @@ impl Group {
         Ok(())
     }
 
-    /// Who could win an election among these, with how much of the log; each asks by the configuration that it knows.
+    /// The members that could win an election, with their last index. Each uses the configuration in its own log.
     pub fn electable(&self, alive: &BTreeSet<Id>) -> Vec<(Id, u64)> {
         let held = |id: Id| self.held.get(&id).copied();
         let mut electable = Vec::new();
@@ -238,9 +237,8 @@ impl Group {
         electable
     }
 
-    /// Whether a member with so much of the log votes in a configuration that may turn out to be the last one committed.
-    /// Who is left out by the latest stands as long as that is not committed: perhaps nobody else can bring it to the
-    /// others. The real group's rule (`may_stand` in `workloads/common/raft`).
+    /// Whether a member votes in any configuration that may be the last committed one. A removed voter campaigns until its
+    /// removal commits, because it may be the only one that can replicate it. Mirrors the rule in `workloads/common/raft`.
     fn may_stand(&self, id: Id, held: u64) -> bool {
         let committed = self.configuration_at(held.min(self.commit));
         let oldest = committed.map_or(0, |configuration| configuration.index);
@@ -373,7 +371,7 @@ impl Group {
         self.configurations.push(configuration);
     }
 
-    /// What must hold of every change: the asked one leads, and decided on the configuration that is in force.
+    /// Checks that the receiver leads, and that `index` is the latest configuration, committed and not joint.
     fn may_change(&self, asked: Id, index: u64) -> Result<Vec<Seat>, Refused> {
         if self.leader != Some(asked) {
             return Err(Refused::NotLeader);
@@ -385,8 +383,10 @@ impl Group {
         Ok(in_force.seats.clone())
     }
 
+    /// Adds a learner.
+    ///
     /// # Errors
-    /// The refusal.
+    /// If the change is refused.
     pub fn add_learner(
         &mut self,
         asked: Id,
@@ -405,8 +405,10 @@ impl Group {
         Ok(())
     }
 
+    /// Promotes a learner through a joint configuration.
+    ///
     /// # Errors
-    /// The refusal.
+    /// If the change is refused.
     pub fn promote(&mut self, asked: Id, index: u64, id: Id) -> Result<(), Refused> {
         let mut seats = self.may_change(asked, index)?;
         let seat = seats
@@ -418,8 +420,10 @@ impl Group {
         Ok(())
     }
 
+    /// Removes a member. A voter leaves through a joint configuration.
+    ///
     /// # Errors
-    /// The refusal.
+    /// If the change is refused.
     pub fn remove(&mut self, asked: Id, index: u64, id: Id) -> Result<(), Refused> {
         let mut seats = self.may_change(asked, index)?;
         let place = seats
@@ -435,10 +439,10 @@ impl Group {
         Ok(())
     }
 
-    /// Lets it use what builds of this feature level know.
+    /// Raises the feature level.
     ///
     /// # Errors
-    /// The refusal.
+    /// If the receiver is not the leader.
     pub fn raise(&mut self, asked: Id, level: u32) -> Result<(), Refused> {
         if self.leader != Some(asked) {
             return Err(Refused::NotLeader);
@@ -448,10 +452,10 @@ impl Group {
         Ok(())
     }
 
-    /// Hands leadership to a voter that holds everything that is committed.
+    /// Transfers leadership to a running, caught-up voter.
     ///
     /// # Errors
-    /// The refusal.
+    /// If the receiver is not the leader, or the target is not eligible.
     pub fn transfer(&mut self, asked: Id, to: Id, alive: &BTreeSet<Id>) -> Result<(), Refused> {
         let in_force = self.configuration().ok_or(Refused::NotLeader)?;
         if self.leader != Some(asked) {
@@ -469,8 +473,8 @@ impl Group {
         Ok(())
     }
 
-    /// What a member knows of the group: its own part of the log, and if it leads everyone's progress. `heard` are those that
-    /// reach their peers, as far as they can know.
+    /// A member's view of the group. The leader's includes replication progress. `reachable` are the members believed to be
+    /// connected.
     pub fn status(&self, id: Id, heard: &BTreeSet<Id>) -> Option<GroupStatus> {
         let held = *self.held.get(&id)?;
         let leads = self.leader == Some(id);
@@ -513,7 +517,7 @@ impl Group {
         })
     }
 
-    /// Where the peers of a pod find it.
+    /// A pod's peer address.
     fn address(&self, pod: &str) -> String {
         let set = pod.rsplit_once('-').map_or(pod, |(set, _)| set);
         format!(
@@ -522,19 +526,19 @@ impl Group {
         )
     }
 
-    /// A disk is gone, with whatever it held.
+    /// Drops the log of a lost disk.
     pub fn forget(&mut self, id: Id) {
         self.held.remove(&id);
     }
 }
 
-/// An identity as documents write it.
+/// Formats an identity as in a member's status.
 #[must_use]
 pub fn text(id: Id) -> String {
     format!("{id:016x}")
 }
 
-/// What [`text`] wrote.
+/// The inverse of [`format_id`].
 #[must_use]
 pub fn id(text: &str) -> Id {
     Id::from_str_radix(text, 16).unwrap_or(0)
@@ -556,7 +560,7 @@ mod tests {
         }
     }
 
-    /// The first has the entry that leaves it out, and the second does not: it needs the first's vote and cannot get it.
+    /// Only the first member has the entry that removes it. The second needs its vote, and cannot get it with a shorter log.
     #[test]
     fn who_leaves_stands_until_the_others_are_known_to_have_heard_of_it() {
         let joint = configuration(5, &[(1, Part::Outgoing), (2, Part::Voter)]);

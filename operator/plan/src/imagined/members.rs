@@ -1,4 +1,4 @@
-//! Processes on disks, and what they say.
+//! Fake member processes, their disks and their status.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,23 +28,23 @@ struct Process {
 /// The members of one resource.
 #[derive(Clone, Debug)]
 pub struct Members {
-    /// What their documents begin with.
+    /// The fields common to all members' status.
     document: MemberStatus,
     kind: &'static dyn AnyKind,
-    /// The StatefulSet whose members form a group, and who of them votes.
+    /// The StatefulSet whose members form a group, and its voters.
     grouped: Option<(String, Voters)>,
     /// The group.
     pub group: Group,
-    /// Those that run, by pod.
+    /// The running processes, by pod name.
     running: BTreeMap<String, Process>,
-    /// By whatever tells one disk from another.
+    /// The disks, by any unique key.
     disks: BTreeMap<String, Disk>,
     /// The `own.role` that each observed pod reported. The rest of `own` is the leader's for all members.
     roles: BTreeMap<String, Value>,
 }
 
 impl Members {
-    /// Of a resource that was just made: none. These of its first pool will form a group.
+    /// Starts without members. `voters` selects those of the first pool that will form a group.
     #[must_use]
     pub fn new(
         kind: &'static dyn AnyKind,
@@ -83,14 +83,14 @@ impl Members {
         self.place(pod).is_some()
     }
 
-    /// The ordinal in the group's pool, and who of it votes.
+    /// The pod's ordinal in the group's pool, and that pool's voters.
     fn place(&self, pod: &str) -> Option<(i32, Voters)> {
         let (set, voters) = self.grouped.as_ref()?;
         let ordinal = pod.strip_prefix(set.as_str())?.strip_prefix('-')?;
         Some((ordinal.parse().ok()?, *voters))
     }
 
-    /// The set of the group, if this is it.
+    /// Whether this StatefulSet's members form the group.
     #[must_use]
     pub fn is_set_of_group(&self, set: &str) -> bool {
         self.grouped.as_ref().is_some_and(|(own, _)| own == set)
@@ -108,7 +108,7 @@ impl Members {
         self.running.contains_key(pod)
     }
 
-    /// Those that run.
+    /// The pods with a running process.
     pub fn running(&self) -> impl Iterator<Item = &String> {
         self.running.keys()
     }
@@ -130,7 +130,7 @@ impl Members {
         pods.filter_map(|pod| self.id_of(pod)).collect()
     }
 
-    /// The feature level that a version knows: each release knows more than the one before.
+    /// The feature level of a version, which rises with every release.
     fn knows(&self, version: &str) -> u32 {
         let release = version.rsplit('.').next().unwrap_or_default();
         let digits = release
@@ -140,8 +140,7 @@ impl Members {
         release.unwrap_or(1).max(self.document.feature_level)
     }
 
-    /// A process opens its disk: an empty one gets this identity, and so does a removed one, which sets its data aside. One that does
-    /// not know what the group uses ends at once.
+    /// Starts a process. An empty or removed disk gets the identity `fresh`. A version below the group's feature level exits.
     pub fn start(&mut self, pod: &str, disk: &str, version: &str, fresh: Id) {
         if self.is_grouped(pod) && self.knows(version) < self.group.level {
             return;
@@ -163,7 +162,7 @@ impl Members {
         self.running.insert(pod.to_owned(), process);
     }
 
-    /// A process runs already, as its document tells.
+    /// Adds a running process from a real member's status.
     pub fn find(&mut self, pod: &str, disk: &str, said: &MemberStatus) {
         let id = id(&said.incarnation);
         let state = said.state;
@@ -186,22 +185,22 @@ impl Members {
         }
     }
 
-    /// A process is gone; its disk stays.
+    /// Stops a process and keeps its disk.
     pub fn stop(&mut self, pod: &str) {
         self.running.remove(pod);
     }
 
-    /// A disk is gone, with whatever it held.
+    /// Deletes a disk and its log.
     pub fn lose(&mut self, disk: &str) {
         if let Some(lost) = self.disks.remove(disk) {
             self.group.forget(lost.id);
         }
     }
 
-    /// Time goes on for the group, and for those that its leader reaches.
+    /// Advances the group by one tick.
     ///
     /// # Errors
-    /// When the group lost what it had committed.
+    /// If committed entries are lost.
     pub fn step(&mut self, rng: &mut Rng) -> Result<(), String> {
         let alive = self.alive();
         self.group.step(&alive, &BTreeSet::new(), rng)?;
@@ -209,7 +208,7 @@ impl Members {
         Ok(())
     }
 
-    /// What the leader tells: an empty member that it is one, a removed one that it is none.
+    /// Lets running members learn from the leader that they were added or removed.
     fn hear(&mut self) {
         let (Some(_), Some(in_force)) = (self.group.leader, self.group.configuration().cloned())
         else {
@@ -235,7 +234,7 @@ impl Members {
         }
     }
 
-    /// Whether it serves: of a group a voter that is caught up, or one beyond the voters while somebody leads.
+    /// Whether it is ready. In a group, that needs a leader and a caught-up voter or a designated non-voter.
     #[must_use]
     pub fn is_ready(&self, pod: &str) -> bool {
         let Some(disk) = self.disk(pod) else {
@@ -253,7 +252,7 @@ impl Members {
         self.group.leader.is_some() && in_place
     }
 
-    /// The document of a member that runs.
+    /// The status of a running member.
     #[must_use]
     pub fn document(&self, pod: &str) -> Option<MemberStatus> {
         let (process, disk) = (self.running.get(pod)?, self.disk(pod)?);
@@ -279,10 +278,10 @@ impl Members {
         })
     }
 
-    /// SIGTERM makes a leader hand over.
+    /// Transfers leadership, as a leader does on SIGTERM.
     pub fn hand_over(&mut self, pod: &str) {
         if let Some(leader) = self.id_of(pod) {
-            // Where nobody can take it, the group elects when it has gone.
+            // Without a successor, an election follows the shutdown.
             let _ = self.transfer(leader, None);
         }
     }
@@ -301,7 +300,7 @@ impl Members {
         Err(refused)
     }
 
-    /// A request arrives that only this kind has. Whether it has it.
+    /// Handles a kind-specific request. Returns whether the kind knows it.
     pub fn tell(&mut self, path: &str, body: &Value) -> bool {
         let shown = self.kind.own(Some((path, body)));
         let is_known = shown.is_some();
@@ -309,10 +308,10 @@ impl Members {
         is_known
     }
 
-    /// A request arrives at the member of a pod.
+    /// Handles a group request at the member of a pod.
     ///
     /// # Errors
-    /// Its refusal.
+    /// If the member refuses it.
     pub fn ask(&mut self, pod: &str, request: &GroupRequest) -> Result<(), Refused> {
         let process = self.running.get(pod).ok_or(Refused::Gone)?;
         let disk = self.disks.get_mut(&process.disk).ok_or(Refused::Gone)?;
@@ -347,7 +346,7 @@ impl Members {
     }
 }
 
-/// What a member says of itself that serves by itself; whose it is is left to say.
+/// The status of a healthy standalone member. The caller fills in its identity.
 #[must_use]
 pub fn sound_member() -> MemberStatus {
     MemberStatus {
@@ -372,7 +371,7 @@ pub fn sound_member() -> MemberStatus {
     }
 }
 
-/// A voter that misses nothing, as its leader shows it.
+/// A caught-up voter, as its leader reports it.
 #[must_use]
 pub fn sound_voter(id: &str, name: &str, address: &str) -> ConfiguredMember {
     ConfiguredMember {
@@ -385,7 +384,7 @@ pub fn sound_voter(id: &str, name: &str, address: &str) -> ConfiguredMember {
     }
 }
 
-/// What a follower says of a group of these, led by the first.
+/// A follower's status in a group of these members, led by the first.
 #[must_use]
 pub fn sound_group(members: Vec<ConfiguredMember>) -> GroupStatus {
     GroupStatus {
@@ -454,7 +453,7 @@ mod tests {
             members.ask(&pods[0], &add).unwrap();
             assert!(
                 members.ask(&pods[0], &add).is_err(),
-                "it was decided on what was"
+                "the configuration index is stale"
             );
             settle(&mut members);
             assert!(!members.is_ready(pod), "a learner");

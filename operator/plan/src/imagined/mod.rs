@@ -1,5 +1,5 @@
-//! The members of a resource, imagined: processes on disks, of which some form an abstract group. They say what real ones would say,
-//! for a forecast of what an operator will do, for its simulator, and for tests.
+//! Fake members: processes on disks, some of which form an abstract Raft group. They report the status that real members
+//! would, for dry runs, the simulator and tests.
 
 pub mod group;
 mod members;

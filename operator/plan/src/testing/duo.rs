@@ -1,5 +1,5 @@
-//! Duo: two pools of one resource. Controllers form a group, in which the first few vote; workers serve by themselves, and
-//! may only be taken away while the group leads.
+//! Duo, a test kind with two pools. The first controllers form a Raft group. Workers are independent, and may be disrupted
+//! only while the group has a leader.
 
 use jiff::Timestamp;
 use kube::core::Resource;
@@ -24,13 +24,13 @@ use crate::{
     Voters,
 };
 
-/// Two of them are no more than one.
+/// The CEL rule for `controllers`. Two tolerate no more failures than one.
 pub const DUO_CONTROLLERS: Rule = (
     "self in [1, 3, 5]",
     "controllers must be 1, 3 or 5: three of five vote",
 );
 
-/// As many as the rule says.
+/// The CEL rule for `workers`.
 pub const DUO_WORKERS: Rule = ("self >= 1 && self <= 9", "workers must be 1 to 9");
 
 /// Workers, and the group that leads them.
@@ -76,7 +76,7 @@ pub struct DuoSpec {
     /// The volume of each.
     #[serde(default)]
     pub storage: Storage,
-    /// How members come to another revision.
+    /// The rollout policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutSpec>,
     /// While true nothing is changed.
@@ -92,7 +92,7 @@ fn default_members() -> i32 {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DuoStatus {
-    /// What every kind says.
+    /// The fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
     /// The controllers' group.
@@ -134,7 +134,7 @@ const PORTS: [Port; 4] = [
 
 static RULES: Rules<Duo> = Rules::new(&["/spec/storage/size"]);
 
-/// See [`Example`].
+/// This kind's test fixture.
 const EXAMPLE: Example = Example {
     pools: &[
         Size {
@@ -298,7 +298,7 @@ fn is_led(group: &Group<'_>) -> Result<(), (Refusal, String)> {
     })
 }
 
-/// The controllers come first in everything.
+/// Each phase handles the controllers before the workers.
 fn phases(group: &Group<'_>, workers: &Independent<'_>) -> Step {
     let crews: &[&dyn Crew<'_>] = &[group, workers];
     group.form().and_unless_busy(|| {

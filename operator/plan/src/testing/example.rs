@@ -1,4 +1,4 @@
-//! What the suites over all kinds must know of one, beside what the registry tells.
+//! The per-kind fixture for tests that run over all kinds.
 
 use quorate_wire::Limit;
 use serde::Serialize;
@@ -12,26 +12,26 @@ use crate::Voters;
 pub struct Size {
     /// The field of the spec that says how many members it has.
     pub field: &'static str,
-    /// Numbers that a person may ask for, from few to many: one, or three and more.
+    /// Valid sizes in ascending order.
     pub members: &'static [i32],
 }
 
-/// What a person may ask of a kind, and what not.
+/// Valid and invalid specs of a kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Example {
     /// Its pools, in the order of its `POOLS`.
     pub pools: &'static [Size],
-    /// What a person must say beside their sizes, as JSON, so that each of these is a good one.
+    /// Further spec fields, as JSON, that make every size valid.
     pub beside: &'static str,
-    /// Who of the first pool votes; none where its members form no group.
+    /// Which members of the first pool vote. `None` if they form no Raft group.
     pub voters: Option<Voters>,
-    /// The numbers that its spec bounds.
+    /// The spec's numeric limits.
     pub limits: &'static [Limit],
-    /// The spec where nothing is asked for, see [`defaults`].
+    /// The default spec. See [`defaults`].
     pub defaults: fn() -> Value,
     /// Good, bad and changed resources, as YAML: a list of `quorate_api::cases::Case`.
     pub cases: &'static str,
-    /// Resources whose objects stand in golden files, by name, beside the smallest one.
+    /// Named resources with golden files, in addition to the minimal one.
     pub golden: &'static [(&'static str, &'static str)],
 }
 
@@ -39,7 +39,7 @@ impl Example {
     /// A spec with so many members of each pool.
     ///
     /// # Panics
-    /// When `beside` is no JSON.
+    /// If `extra_spec` is not JSON.
     #[must_use]
     pub fn sized(&self, members: &[i32]) -> Value {
         let mut spec: Value = serde_json::from_str(self.beside).expect("an example is JSON");
@@ -50,7 +50,7 @@ impl Example {
     }
 }
 
-/// An empty spec, as its type fills it in.
+/// An empty spec with all defaults filled in.
 ///
 /// # Panics
 /// When anything is required.

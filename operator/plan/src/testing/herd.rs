@@ -1,4 +1,4 @@
-//! Herd: one pool of members without a group, which keep nothing and are drained before they leave.
+//! Herd, a test kind with one pool of independent, stateless members that are drained before removal.
 
 use jiff::Timestamp;
 use kube::core::Resource;
@@ -18,7 +18,7 @@ use crate::pool::{
 use crate::slo::{Alarm, Class, KindPanels};
 use crate::{Census, Decision, Desired, Env, Invalid, Kind, Observed, Refusal, Voters};
 
-/// As many as the rule says.
+/// The CEL rule for `members`.
 pub const HERD_MEMBERS: Rule = ("self >= 1 && self <= 9", "members must be 1 to 9");
 
 /// Members that each serve by themselves.
@@ -57,7 +57,7 @@ pub struct HerdSpec {
     #[schemars(length(max = 63))]
     #[x_kube(validation = VERSION)]
     pub version: Option<String>,
-    /// How members come to another revision.
+    /// The rollout policy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutSpec>,
     /// While true nothing is changed.
@@ -82,7 +82,7 @@ const PORTS: [Port; 3] = [
 
 static RULES: Rules<Herd> = Rules::new(&[]);
 
-/// See [`Example`].
+/// This kind's test fixture.
 const EXAMPLE: Example = Example {
     pools: &[Size {
         field: "members",

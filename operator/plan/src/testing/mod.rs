@@ -1,5 +1,5 @@
-//! Kinds that run nowhere: one pool of members without a group, and two pools. They show what a kind costs, and that the
-//! machinery of pools and groups serves others than the kinds that ship.
+//! Test-only kinds: Herd (one pool without a group) and Duo (two pools). They are minimal examples of a kind, and check that
+//! pools and groups do not depend on the released kinds.
 
 mod duo;
 mod example;
@@ -15,10 +15,10 @@ use crate::{AnyKind, Erased, kinds};
 static HERDS: Erased<Herds> = Erased::new();
 static DUOS: Erased<Duos> = Erased::new();
 
-/// Both.
+/// The test-only kinds.
 pub static KINDS: [&dyn AnyKind; 2] = [&HERDS, &DUOS];
 
-/// Every kind: those that ship, and those that are for tests.
+/// All kinds, released and test-only.
 pub fn all() -> impl Iterator<Item = &'static dyn AnyKind> {
     kinds().iter().chain(&KINDS).copied()
 }

@@ -1,4 +1,4 @@
-//! Situations, each with the one step that follows.
+//! Decision tests: each scenario is an observation and the step that follows.
 #![allow(clippy::unwrap_used)]
 
 mod adoption;
@@ -48,7 +48,7 @@ fn what_was_granted_is_taken_back_while_another_member_is_repaired() {
     damaged.damage(1);
     let step = "replicas 5 partition 5, delete claim data-demo-rcl-1, delete pod demo-rcl-1";
     assert_eq!(damaged.step(), step);
-    // Of three, the one that may go at any time counts no more.
+    // With three members, the one that may restart at any time does not count towards the quorum.
     let mut three = Situation::formed(3);
     three.outdate([0, 1, 2]);
     three.set_partition(2);
@@ -81,7 +81,7 @@ fn damaged_data_is_set_aside_once_per_disk() {
     let ask = "replicas 3 partition 0, mark data-demo-rcl-1, SetAside by demo-rcl-1";
     assert_eq!(damaged.step(), ask);
     damaged.annotate(1, SET_ASIDE, &id);
-    // Asked again, by an operator that does not know whether the last one was heard.
+    // The request is repeated, because the first may have been lost.
     assert_eq!(
         damaged.step(),
         "replicas 3 partition 0, SetAside by demo-rcl-1"
@@ -91,7 +91,7 @@ fn damaged_data_is_set_aside_once_per_disk() {
     assert_eq!(damaged.step(), wipe, "it could not");
     damaged.status(1).can_set_aside = true;
     damaged.annotate(1, SET_ASIDE, "000000000000000f");
-    assert_eq!(damaged.step(), wipe, "another identity's was, before");
+    assert_eq!(damaged.step(), wipe, "the disk has quarantined data already");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_repair_that_is_refused_keeps_no_other_from_being_made() {
     );
 }
 
-/// Each is allowed by what was observed before the other.
+/// The checks for both actions use the same observation, so only one may run.
 #[test]
 fn a_disk_is_replaced_before_the_identity_of_another_is_removed() {
     let mut situation = Situation::formed(5);
@@ -378,7 +378,7 @@ fn a_healthy_member_has_a_minute_when_an_upgrade_is_taken_back_and_its_peers_alw
         (true, false, 1, goes),
         (true, true, 59, waits),
         (true, true, 70, goes),
-        // Another revision took the place of its own: that is an upgrade like any other.
+        // Its revision was superseded, which is an ordinary upgrade.
         (false, false, 1, waits),
         (false, true, 70, waits),
     ] {
@@ -434,7 +434,7 @@ fn what_a_voter_would_be_interrupted_in_delays_its_leaving() {
     heedless["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
     std::mem::swap(&mut heedless, &mut situation.resource);
     assert_eq!(situation.step(), leaves);
-    // A learner never served: the wish for it is taken back.
+    // A learner never served, so its blockers are ignored.
     situation.resource = heedless;
     situation.become_learner(4, "id-4", false);
     situation.block(4, "CatchingUp");

@@ -1,4 +1,4 @@
-//! What waits while a budget burns, and what must not.
+//! Tests of the error budget gate.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! A group is founded once.
+//! Tests that a group is bootstrapped exactly once.
 
 use serde_json::json;
 
@@ -35,7 +35,7 @@ fn the_founder_is_written_to_status_then_to_its_claim_and_asked_when_status_says
 
 #[test]
 fn another_founds_the_group_where_the_first_was_lost_before_it_was_asked() {
-    // Its disk came back empty under its claim: the mark on it is the new one's.
+    // The disk was erased under its claim, so the annotation is updated to the new identity.
     let mut wiped = Situation::nothing();
     wiped.make_pods(3);
     wiped.write_status();
@@ -43,7 +43,7 @@ fn another_founds_the_group_where_the_first_was_lost_before_it_was_asked() {
     wiped.empty(0, "new");
     assert_eq!(wiped.write_status()["group"]["incarnation"], "new");
     assert_eq!(wiped.step(), "replicas 3 partition 0, mark data-demo-rcl-0");
-    // Whoever was asked may have taken writes.
+    // After the bootstrap request, the founder may have accepted writes.
     wiped.carry_out_marks();
     assert_eq!(wiped.write_status()["group"]["asked"], true);
     wiped.empty(0, "newer");

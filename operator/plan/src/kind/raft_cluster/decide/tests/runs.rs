@@ -1,4 +1,4 @@
-//! Argo Rollouts judges a new revision, where it can.
+//! Tests of canary analysis by Argo Rollouts.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ fn argo() -> Argo {
     Argo::of(true, Some(prometheus), Some("blue".to_owned()))
 }
 
-/// A run that judges it was named by the status.
+/// A rollout whose status names an AnalysisRun.
 fn judged() -> Situation {
     let mut judged = upgraded(ANALYSED);
     judged.observed.argo = argo();
@@ -30,7 +30,7 @@ fn golden(run: &AnalysisRun) {
 }
 
 impl Situation {
-    /// The controller says this of the run.
+    /// Sets the run's status, as its controller would.
     fn says_of_run(&mut self, status: Value) {
         let run = self.decide().analysis.unwrap();
         let mut run = serde_json::to_value(run).unwrap();
@@ -74,7 +74,7 @@ fn what_a_run_says_is_done() {
             "Paused",
             "only 12 requests",
         ),
-        // Nobody knows whether it does.
+        // An error is inconclusive.
         (of("Error", "answered", ""), "Paused", "no such host"),
     ] {
         let mut judged = judged();
@@ -121,7 +121,7 @@ fn without_a_prometheus_the_operator_judges_and_says_so() {
     assert_eq!(blind.progress()["counted"].as_array().unwrap().len(), 3);
     let words = blind.words("Progressing");
     assert!(words.contains("by the operator itself"), "{words}");
-    // Whoever comes to be asked begins anew.
+    // Once Prometheus is available, the analysis restarts as an AnalysisRun.
     blind.observed.argo = argo();
     blind.write_status();
     assert!(blind.progress()["analysisRun"].is_string());

@@ -1,4 +1,4 @@
-//! A cluster named `demo` as a host could observe it, in a few strokes.
+//! A builder for observations of a RaftCluster named `demo`.
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -306,12 +306,12 @@ impl Situation {
         self.set_revision(ordinal, "demo-rcl-broken");
     }
 
-    /// The stable revision is the newest again.
+    /// Reverts to the stable revision.
     pub fn take_back(&mut self) {
         self.set().status.as_mut().unwrap().update_revision = Some(OLD.into());
     }
 
-    /// Its pod is of a revision that was taken back before it was complete.
+    /// Its pod crash-loops at a revision that was reverted.
     pub fn break_before_revert(&mut self, ordinal: i32) {
         self.set_revision(ordinal, "demo-rcl-broken");
         self.crash_loop(ordinal);
@@ -324,7 +324,7 @@ impl Situation {
         pod.metadata.creation_timestamp = Some(Time(made));
     }
 
-    /// Whether its kubelet says that it serves.
+    /// Sets its pod's readiness.
     pub fn serve(&mut self, ordinal: i32, serves: bool) {
         let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
         let status = if serves { "True" } else { "False" };
@@ -332,7 +332,7 @@ impl Situation {
         pod.status = serde_json::from_value(status).unwrap();
     }
 
-    /// What its pod says of a container, it says of this one.
+    /// Renames the container in its pod's status.
     pub fn name_container(&mut self, ordinal: i32, name: &str) {
         let pod = self.observed.pods.get_mut(&format!("{SET}-{ordinal}"));
         let status = pod.unwrap().status.as_mut().unwrap();
@@ -364,13 +364,13 @@ impl Situation {
         container.state = serde_json::from_value(json!({ "running": {} })).unwrap();
     }
 
-    /// No Service leads to it yet.
+    /// Clears its pod's status, so that it is not Ready.
     pub fn unready(&mut self, ordinal: i32) {
         let pod = self.observed.pods.get_mut(&pod_name(ordinal)).unwrap();
         pod.status = None;
     }
 
-    /// Another hand took the StatefulSet away from its pods.
+    /// Deletes the StatefulSet externally and orphans its pods.
     pub fn orphan(&mut self) {
         self.observed.stateful_sets.clear();
     }
@@ -389,7 +389,7 @@ impl Situation {
         answer.status = Err("connection refused".into());
     }
 
-    /// It answers, is not ready, and says this of its group.
+    /// It responds as not ready, with this group status.
     pub fn answer_unready(&mut self, ordinal: i32, leader: Option<&str>, caught_up: bool) {
         let status = self.status(ordinal);
         status.ready = false;
@@ -431,7 +431,7 @@ impl Situation {
         status.groups.clear();
     }
 
-    /// The leader counts on it no more.
+    /// The leader reports it as not caught up.
     pub fn lag(&mut self, ordinal: i32) {
         for configuration in self.configurations() {
             for member in configuration
@@ -539,7 +539,7 @@ impl Situation {
         self.decide().status.json()
     }
 
-    /// The status, when what was observed is all that was applied.
+    /// The final status, with the observed StatefulSets as the applied objects.
     pub fn finish(&self) -> Value {
         let sets = self.observed.stateful_sets.values().cloned();
         let applied = Objects::applied(sets.map(Object::StatefulSet).collect());
@@ -555,12 +555,12 @@ impl Situation {
         status.unwrap().json()
     }
 
-    /// What it promises.
+    /// The resource's SLOs.
     pub fn slo(&self) -> Slo {
         self.desired().slo()
     }
 
-    /// What its pods are to run.
+    /// The decided image.
     pub fn image(&self) -> String {
         let stage = self.decide().stage.unwrap();
         let mut objects = self.desired().build(&stage).into_iter();
@@ -619,7 +619,7 @@ impl Situation {
         (text("status"), text("reason"))
     }
 
-    /// A condition's words.
+    /// A condition's message.
     pub fn words(&self, kind: &str) -> String {
         let found = self.whole_condition(kind);
         found["message"].as_str().unwrap().to_owned()

@@ -1,4 +1,4 @@
-//! A new revision stops on its way, and goes back where it does not do.
+//! Tests of canary steps, analysis and rollback.
 
 use jiff::{SignedDuration, Timestamp};
 use quorate_wire::LackingShare;
@@ -19,7 +19,7 @@ fn published(spec: &str) -> Situation {
     published
 }
 
-/// The last member has it.
+/// The highest ordinal runs the new revision.
 pub(super) fn upgraded(spec: &str) -> Situation {
     let mut upgraded = published(spec);
     upgraded.write_status();
@@ -33,7 +33,7 @@ impl Situation {
         &self.resource["status"]["rollout"]["progress"]
     }
 
-    /// Rounds of which nothing but the status comes, until it has this phase.
+    /// Writes the decided status until the rollout reaches this phase.
     pub(super) fn comes_to(&mut self, phase: &str) {
         for _ in 0..3 {
             self.write_status();
@@ -44,7 +44,7 @@ impl Situation {
         panic!("{phase} is not reached: {}", self.progress());
     }
 
-    /// So much time goes by.
+    /// Moves the rollout's timestamps into the past.
     pub(super) fn pass(&mut self, seconds: i64) {
         let progress = &mut self.resource["status"]["rollout"]["progress"];
         for field in ["begun", "startedAt", "since", "ails", "unhealthySince"] {
@@ -55,7 +55,7 @@ impl Situation {
         }
     }
 
-    /// Each member has answered so many requests, and so many of them badly.
+    /// Sets each member's counts of requests and failures.
     pub(super) fn answer(&mut self, answers: [(u64, u64); 3]) {
         let slo = self.slo();
         for (ordinal, (requests, missed)) in answers.into_iter().enumerate() {
@@ -144,20 +144,20 @@ fn what_fails_more_than_may_is_taken_back_before_its_time_is_over() {
     bad.comes_to("Analysing");
     bad.answer([(5000, 0); 3]);
     bad.write_status();
-    // Few answers tell nothing.
+    // Too few requests for a verdict.
     bad.answer([(5040, 0), (5040, 0), (5040, 8)]);
     assert_eq!(bad.phase(), "Analysing");
     bad.answer([(5200, 0), (5200, 0), (5200, 40)]);
     bad.budget_burns();
     bad.comes_to("RolledBack");
-    // The template of before takes its place in one write with the fence.
+    // The stable template is restored in the same write that raises the partition.
     assert_eq!(bad.step(), "replicas 3 partition 3");
     assert_eq!(bad.image(), "member:0");
     assert_eq!(
         bad.condition("Degraded"),
         ("True".into(), "RolledBack".into())
     );
-    // Neither another number of members nor another operator lets it run again.
+    // An unrelated spec change does not retry the revision.
     bad.resource["metadata"]["generation"] = json!(2);
     bad.resource["spec"]["slo"] = json!({ "windowDays": 7 });
     bad.write_status();
@@ -165,7 +165,7 @@ fn what_fails_more_than_may_is_taken_back_before_its_time_is_over() {
         (bad.image(), bad.phase()),
         ("member:0".into(), json!("RolledBack"))
     );
-    // A person, or another spec, does.
+    // `retry` or a new image does.
     bad.says("retry");
     assert_eq!(bad.image(), "member:1");
     bad.resource["metadata"]["annotations"] = json!(null);
@@ -174,7 +174,7 @@ fn what_fails_more_than_may_is_taken_back_before_its_time_is_over() {
     assert_eq!(bad.image(), "member:2");
 }
 
-/// Each of 256 MiB.
+/// Sets each member's memory use, with a limit of 256 MiB.
 fn takes(situation: &mut Situation, mebibytes: [u64; 3]) {
     for (ordinal, taken) in mebibytes.into_iter().enumerate() {
         let pod = format!("demo-rcl-{ordinal}");
@@ -267,7 +267,7 @@ fn where_the_others_fail_as_much_or_too_few_ask_a_person_is_asked() {
             unclear.says(word);
             assert_eq!(unclear.phase(), phase, "{word}");
         }
-        // What was said to one question is no answer to the next.
+        // A command for one pause does not apply to the next.
         unclear.pass(-5);
         assert_eq!(unclear.phase(), "Paused");
     }
@@ -297,7 +297,7 @@ fn a_member_that_does_not_come_up_with_it_takes_it_back() {
     assert_eq!(stays.condition("Degraded").1, "UpgradeStopped");
 }
 
-/// Its quorum may be what the repair waits for.
+/// The repair may be waiting for the quorum that the canary breaks.
 #[test]
 fn a_member_that_does_not_come_up_takes_it_back_while_a_repair_waits() {
     let mut broken = upgraded(r#"{ "rollout": {} }"#);
@@ -350,7 +350,7 @@ fn a_budget_that_burns_keeps_no_revision_from_being_analysed() {
     first.write_status();
     first.answer([(6000, 0); 3]);
     first.pass(70);
-    // It is not what burns: the step goes on where it was.
+    // The canary is not the cause, so the same step continues.
     first.comes_to("Updating");
     assert_eq!(first.progress()["step"], 0);
 }
@@ -384,7 +384,7 @@ fn where_many_lead_nothing_is_counted_before_the_new_revision_has_its_share() {
         let words = first.words("Progressing");
         assert!(words.contains("demo-rcl-2: it leads nothing"), "{words}");
     }
-    // Two with the new revision do not take it from each other.
+    // One canary does not take load from another.
     let mut both = lacking(Some("demo-rcl-1"));
     both.outdate([0]);
     both.write_status();

@@ -1,4 +1,4 @@
-//! What the conditions say, in words and by their reasons.
+//! Tests of the conditions' reasons and messages.
 
 use quorate_wire::{
     BAD_CERTIFICATES, CertificateFault, DISK_FULL, DISK_SLOW, DISK_STALLED, EXPIRED_CERTIFICATES,
@@ -58,7 +58,7 @@ fn what_a_person_is_to_mend_is_an_event_when_it_begins() {
     };
     assert!(told(&stopped));
     stopped.observed.behind.push("the status".into());
-    assert!(!told(&stopped), "it may be told already");
+    assert!(!told(&stopped), "it may have been reported already");
     stopped.observed.behind.clear();
     stopped.write_status();
     assert!(!told(&stopped));
@@ -378,13 +378,13 @@ fn nobody_is_restarted_into_certificates_that_are_of_no_use() {
         "demo-rcl-2 would not come back from a restart: it lacks a name"
     );
     assert_eq!(outdated.words("Degraded"), "it lacks a name");
-    // One that only runs out soon.
+    // A certificate that only expires soon does not block.
     outdated.observed.secret.as_mut().unwrap().useless = false;
     assert_eq!(outdated.step(), rolls);
     assert_eq!(outdated.condition("Degraded").1, "BadCertificates");
     outdated.observed.secret.as_mut().unwrap().useless = true;
     outdated.resource["metadata"]["annotations"] = json!({ IGNORE_BLOCKERS: "true" });
-    assert_eq!(outdated.step(), rolls, "a person wants it so");
+    assert_eq!(outdated.step(), rolls, "the annotation overrides the refusal");
 }
 
 #[test]

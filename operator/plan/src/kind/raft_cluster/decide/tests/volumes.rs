@@ -1,4 +1,4 @@
-//! Volumes that grow.
+//! Tests of volume expansion.
 
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use crate::Refusal;
 
 const STEADY: &str = "replicas 3 partition 0";
 
-/// Made at 10Gi, and to have 20Gi.
+/// Created with 10Gi, and now specified with 20Gi.
 fn outgrown() -> Situation {
     let mut situation = Situation::formed_of(3, json!({ "storage": { "size": "10Gi" } }));
     (0..3).for_each(|ordinal| situation.size(ordinal, "10Gi", "10Gi"));
@@ -87,7 +87,7 @@ fn a_stateful_set_that_was_made_anew_has_the_pods_alone_once_it_found_them() {
     assert_eq!(
         situation.step(),
         format!("{STEADY}, own demo-rcl-2"),
-        "it is to be made anew once more"
+        "the StatefulSet must be recreated again"
     );
 }
 
