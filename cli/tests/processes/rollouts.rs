@@ -117,7 +117,7 @@ fn is_used_and_taken_back(mut rolled: Rolled, clients: impl Workload) -> Result<
             &json!({ "image": image(GOOD), "rollout": rollout, "slo": { "latency": "95%" } }),
         )?;
         let told = rolled.wait_asks()?;
-        ensure!(told.starts_with("the step is done"), "{told}");
+        ensure!(told.starts_with("the step is complete"), "{told}");
         let target = format!("{}/{NAME}", rolled.kind);
         rolled.up.run(&["rollout", "promote", &target])?;
         rolled.up.wait_ready(&rolled.kind, NAME, DEADLINE)

@@ -262,7 +262,7 @@
   by: Guard
 - case: a toleration of what cannot last
   spec: { pods: { tolerations: [{ key: a, effect: NoSchedule, tolerationSeconds: 5 }] } }
-  error: "spec.pods.tolerations[0].tolerationSeconds: goes with effect NoExecute only"
+  error: "spec.pods.tolerations[0].tolerationSeconds: requires effect NoExecute"
   by: Guard
 - case: a toleration of nothing
   spec: { pods: { tolerations: [{ effect: NoSchedule }] } }
@@ -270,15 +270,15 @@
   by: Guard
 - case: a node selector that is none
   spec: { pods: { nodeSelector: { "a b": c } } }
-  error: "spec.pods.nodeSelector.a b: is no key"
+  error: "spec.pods.nodeSelector.a b: is not a valid key"
   by: Guard
 - case: a priority class that is none
   spec: { pods: { priorityClassName: "A b" } }
-  error: "spec.pods.priorityClassName: is no object's name"
+  error: "spec.pods.priorityClassName: is not a valid object name"
   by: Guard
 - case: an annotation of the Service that is none
   spec: { service: { annotations: { "a b": c } } }
-  error: "spec.service.annotations.a b: is no key"
+  error: "spec.service.annotations.a b: is not a valid key"
   by: Guard
 - case: a volume of two sources
   spec: { podOverrides: { spec: { volumes: [{ name: extra, emptyDir: {}, secret: { secretName: s } }] } } }
@@ -286,11 +286,11 @@
   by: Guard
 - case: a volume twice
   spec: { podOverrides: { spec: { volumes: [{ name: extra, emptyDir: {} }, { name: extra, secret: { secretName: s } }] } } }
-  error: "spec.podOverrides.spec.volumes.extra: is there twice"
+  error: "spec.podOverrides.spec.volumes.extra: appears twice"
   by: Guard
 - case: a mount twice
   spec: { podOverrides: { spec: { containers: [{ name: member, volumeMounts: [{ name: tmp, mountPath: /a }, { name: tmp, mountPath: /a }] }] } } }
-  error: "spec.podOverrides.spec.containers.member.volumeMounts./a: is there twice"
+  error: "spec.podOverrides.spec.containers.member.volumeMounts./a: appears twice"
   by: Guard
 - case: a volume's name that is none
   spec: { podOverrides: { spec: { volumes: [{ name: Extra_1, emptyDir: {} }] } } }
@@ -298,7 +298,7 @@
   by: Guard
 - case: a label's key that is none
   spec: { podOverrides: { metadata: { labels: { "a b": x } } } }
-  error: "spec.podOverrides.metadata.labels.a b: is no key"
+  error: "spec.podOverrides.metadata.labels.a b: is not a valid key"
   by: Guard
 - case: a label's value that is none
   spec: { podOverrides: { metadata: { labels: { example.com/team: "a b" } } } }

@@ -192,7 +192,7 @@ fn a_cluster_hears_of_its_first_shards_as_soon_as_somebody_leads() {
     assert!(asked.is_some() && words.contains("3 shards"), "{words}");
     let (_, asked, words) = step(3, 6, &three());
     assert!(asked.is_some(), "another generation of the same");
-    assert_eq!(words, "nothing is being changed");
+    assert_eq!(words, "no change is in progress");
 }
 
 #[test]

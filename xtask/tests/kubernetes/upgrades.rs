@@ -46,7 +46,7 @@ const BAD: [Bad; 4] = [
         image: "quorate.local/never-ready:1",
         fault: Some("never-ready"),
         version: Some("0.3.0"),
-        why: "never gets ready",
+        why: "does not become ready",
     },
     Bad {
         image: "quorate.local/cannot-join:1",

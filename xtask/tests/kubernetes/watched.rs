@@ -124,7 +124,7 @@ pub fn a_budget_that_burns_holds_upgrades_back(demo: &Demo, load: &Load) -> Resu
         logs("warn")?;
         wait("the upgrade is refused", || {
             let told = demo.resource()?["status"]["conditions"].to_string();
-            ensure!(told.contains("somebody is paged"), "{told}");
+            ensure!(told.contains("error budget is burning"), "{told}");
             Ok(Some(()))
         })?;
         load.wait_served()?;

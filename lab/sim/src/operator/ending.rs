@@ -37,7 +37,7 @@ impl World {
             }
         }
         if self.group.leader.is_none() {
-            return Some("nobody leads".into());
+            return Some("there is no leader".into());
         }
         self.missing_objects(wanted)
             .or_else(|| self.missing_status())

@@ -324,8 +324,8 @@ impl World {
 
     fn scale_by_hand(&mut self) {
         let replicas = self.rng.i32(0..8);
-        self.counters.add("StatefulSet scaled by hand");
-        self.trace(|| format!("somebody scales the StatefulSet to {replicas}"));
+        self.counters.add("StatefulSet scaled externally");
+        self.trace(|| format!("an external change scales the StatefulSet to {replicas}"));
         // Without pods, the controller makes the newest revision current. If that is broken, no good one is left.
         self.beyond_survival |= replicas == 0 && self.newest_is_broken();
         self.api.scale_set_by_hand(replicas);
@@ -337,8 +337,8 @@ impl World {
         let Some(uid) = set.and_then(|set| set.metadata.uid.clone()) else {
             return;
         };
-        self.counters.add("StatefulSet orphaned by hand");
-        self.trace(|| "somebody takes the StatefulSet away from its pods".into());
+        self.counters.add("StatefulSet orphaned externally");
+        self.trace(|| "an external change orphans the pods".into());
         self.api.orphan_set_by_hand(&uid);
     }
 
@@ -354,8 +354,8 @@ impl World {
         };
         let id = self.rng.u64(..);
         if self.group.add_learner(leader, index, id, &name).is_ok() {
-            self.counters.add("learner added by hand");
-            self.trace(|| format!("somebody adds {name} as a learner"));
+            self.counters.add("learner added externally");
+            self.trace(|| format!("an external change adds {name} as a learner"));
         }
     }
 }

@@ -42,8 +42,8 @@ const OTHERS: [&str; 41] = [
     "member busy",
     "status lost",
     "status lost while the group is silent",
-    "StatefulSet scaled by hand",
-    "learner added by hand",
+    "StatefulSet scaled externally",
+    "learner added externally",
     "learner cut off when it was added",
     "edit: scale",
     "edit: version",
@@ -55,7 +55,7 @@ const OTHERS: [&str; 41] = [
     "edit: larger volumes",
     "growth denied",
     "edited or deleted without a StatefulSet",
-    "deleted and made anew",
+    "deleted and recreated",
     "converged",
 ];
 
@@ -82,7 +82,7 @@ impl Simulation for Operator {
             let missing = if world.user.is_content() {
                 world.missing()
             } else {
-                Some("the user is not content".into())
+                Some("the user still has an edit to revert".into())
             };
             match missing {
                 None => {
@@ -96,7 +96,7 @@ impl Simulation for Operator {
                     }
                     return Err(Failure {
                         seed,
-                        what: format!("it does not end as specified: {missing} ({})", world.said()),
+                        what: format!("it does not converge: {missing} ({})", world.said()),
                     });
                 }
                 Some(_) => {}

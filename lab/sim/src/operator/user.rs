@@ -261,8 +261,8 @@ impl World {
         {
             return;
         }
-        self.trace(|| "the user makes the resource anew".into());
-        self.counters.add("deleted and made anew");
+        self.trace(|| "the user recreates the resource".into());
+        self.counters.add("deleted and recreated");
         self.count_group();
         self.group = self.group.anew();
         self.late.clear();

@@ -241,7 +241,7 @@ impl World {
             memory = Memory::default();
             self.stale = None;
             self.answers.clear();
-            self.trace(|| "the operator starts anew".into());
+            self.trace(|| "the operator restarts".into());
         }
         self.memory = memory;
         let pause = match round {
@@ -336,7 +336,7 @@ impl World {
                 }
                 if disk.content == MemberState::Empty {
                     // Unless it was lost, status records the earlier bootstrap.
-                    let told = (!self.status_lost).then(|| "a status that nobody lost".to_owned());
+                    let told = (!self.status_lost).then(|| "the status".to_owned());
                     let known = super::judge::who_knows_a_group(&self.api, &self.nodes, disk.id);
                     let known = known.or(told);
                     self.group.bootstrap(disk.id, pod);
@@ -387,7 +387,7 @@ impl World {
                 match disk.content {
                     MemberState::Removed => return Ok(()),
                     MemberState::Damaged if disk.can_set_aside => {}
-                    _ => return Err("there is nothing damaged that could be set aside".into()),
+                    _ => return Err("there is nothing damaged to quarantine".into()),
                 }
                 self.judge_now(|judge, scene| judge.set_aside(scene, pod, &disk));
                 let no_room = self.rng.u8(..8) == 0;

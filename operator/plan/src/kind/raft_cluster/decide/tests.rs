@@ -323,7 +323,7 @@ fn a_group_of_one_is_restarted_and_says_so() {
     assert!(
         events
             .iter()
-            .any(|event| event.message.contains("a group of one stops serving"))
+            .any(|event| event.message.contains("a single-member group is unavailable"))
     );
 }
 

@@ -108,7 +108,7 @@ fn a_run_that_nobody_runs_is_not_waited_for() {
     forgotten.pass(60);
     forgotten.comes_to("Paused");
     let message = forgotten.progress()["message"].as_str().unwrap();
-    assert!(message.contains("nobody runs it"), "{message}");
+    assert!(message.contains("did not finish"), "{message}");
 }
 
 #[test]

@@ -243,7 +243,7 @@ fn where_the_others_fail_as_much_or_too_few_ask_a_person_is_asked() {
     let all_fail = [(5500, 50); 3];
     let few_ask = [(5010, 0); 3];
     for (answers, why) in [
-        (all_fail, "none of its faults"),
+        (all_fail, "may not be the cause"),
         (few_ask, "fewer than 200"),
     ] {
         let mut unclear = upgraded(ANALYSED);

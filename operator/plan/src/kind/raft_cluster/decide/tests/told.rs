@@ -78,7 +78,7 @@ fn a_stopped_upgrade_says_what_the_member_lacks() {
         (
             Some("id-0"),
             true,
-            "demo-rcl-2: it follows its leader, and never gets ready.",
+            "demo-rcl-2: it follows its leader, but does not become ready.",
         ),
         (Some("id-0"), false, "demo-rcl-2: it does not catch up."),
     ] {
@@ -220,7 +220,7 @@ fn a_quorum_at_risk_names_who_is_missing() {
     damaged.lag(2);
     damaged.lag(4);
     let words = refused(&damaged);
-    let missing = "no healthy quorum: demo-rcl-2, demo-rcl-4 cannot be counted on";
+    let missing = "not a healthy quorum; unavailable: demo-rcl-2, demo-rcl-4";
     assert!(words.contains(missing), "{words}");
     let mut outdated = Situation::formed(3);
     outdated.outdate([0, 1, 2]);
@@ -228,7 +228,7 @@ fn a_quorum_at_risk_names_who_is_missing() {
     outdated.lag(1);
     let words = refused(&outdated);
     assert!(
-        words.contains("without demo-rcl-2") && words.contains("demo-rcl-1 cannot be counted on"),
+        words.contains("without demo-rcl-2") && words.contains("unavailable: demo-rcl-1"),
         "{words}"
     );
 }
@@ -375,7 +375,7 @@ fn nobody_is_restarted_into_certificates_that_are_of_no_use() {
     let words = outdated.words("Progressing");
     assert_eq!(
         words,
-        "demo-rcl-2 would not come back from a restart: it lacks a name"
+        "demo-rcl-2 could not start after a restart: it lacks a name"
     );
     assert_eq!(outdated.words("Degraded"), "it lacks a name");
     // A certificate that only expires soon does not block.
