@@ -19,7 +19,7 @@ quorate_planted::bugs! {
     RemovesTheUnreachable,
     /// A damaged member's disk is deleted without checking the quorum.
     WipesWithoutQuorum,
-    /// An upgrade goes on while a member is being repaired, and counts it as there.
+    /// An upgrade continues during a repair, and counts the broken member as available.
     RollsBeforeRepair,
     /// A new template is applied without raising the partition.
     NoFence,

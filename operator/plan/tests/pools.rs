@@ -423,7 +423,7 @@ fn no_worker_goes_while_nobody_leads() {
     assert_eq!(workers_alone(team().led()).sets()["worker"], (3, 2));
 }
 
-/// A volume of either pool goes with the resource, where the resource says so.
+/// With `whenDeleted: Delete`, the claims of both pools get an owner reference.
 #[test]
 fn claims_of_both_pools_are_marked() {
     let policy = json!({ "storage": { "retention": { "whenDeleted": "Delete" } } });

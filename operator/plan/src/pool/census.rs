@@ -134,7 +134,7 @@ impl<'a> Member<'a> {
             .is_some_and(|pod| pod.metadata.deletion_timestamp.is_some())
     }
 
-    /// Whether the kubelet has given up starting its process for now.
+    /// Whether the kubelet reports that the member container fails to start.
     pub fn does_not_start(&self) -> bool {
         let status = self.pod.and_then(|pod| pod.status.as_ref());
         let containers = status.and_then(|status| status.container_statuses.as_ref());

@@ -178,7 +178,7 @@ fn growing(pod: &str, size: &Quantity) -> String {
     format!("expanding the volume of {pod} to {}", size.0)
 }
 
-/// Whether the resource owns the pod beside the StatefulSet.
+/// Whether the resource is an owner of the pod.
 fn is_owned(view: &View<'_>, member: &Member<'_>) -> bool {
     is_owned_by(member, view.pool.owner.uid())
 }
