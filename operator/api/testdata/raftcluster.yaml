@@ -101,16 +101,16 @@
   error: that begins with a letter
 - case: no members
   spec: { members: 0 }
-  error: 0 would leave nobody to hold the data
+  error: 0 would leave no member to hold the data
 - case: an even number of members
   spec: { members: 4 }
-  error: an even number bears no more failures
+  error: an even number tolerates no more failures
 - case: nine members
   spec: { members: 9 }
   error: more would only slow every write
 - case: fewer than none
   spec: { members: -1 }
-  error: there are no fewer than none
+  error: it cannot be negative
 - case: an empty image
   spec: { image: "" }
   error: image must be an image reference without spaces
@@ -134,10 +134,10 @@
   error: storage.storageClassName must be the name of a StorageClass
 - case: an allowed host with a port
   spec: { allowedHosts: ["store.example.com:7070"] }
-  error: allowedHosts must be names in lower case without port
+  error: allowedHosts must be names in lower case without a port
 - case: an allowed host that is all
   spec: { allowedHosts: ["*"] }
-  error: allowedHosts must be names in lower case without port
+  error: allowedHosts must be names in lower case without a port
 - case: an allowed origin without scheme
   spec: { allowedOrigins: [panel.example.com] }
   error: allowedOrigins must be scheme, name and port
@@ -262,7 +262,7 @@
   by: Guard
 - case: a toleration of what cannot last
   spec: { pods: { tolerations: [{ key: a, effect: NoSchedule, tolerationSeconds: 5 }] } }
-  error: "spec.pods.tolerations[0].tolerationSeconds: goes with effect NoExecute only"
+  error: "spec.pods.tolerations[0].tolerationSeconds: requires effect NoExecute"
   by: Guard
 - case: a toleration of nothing
   spec: { pods: { tolerations: [{ effect: NoSchedule }] } }
@@ -270,15 +270,15 @@
   by: Guard
 - case: a node selector that is none
   spec: { pods: { nodeSelector: { "a b": c } } }
-  error: "spec.pods.nodeSelector.a b: is no key"
+  error: "spec.pods.nodeSelector.a b: is not a valid key"
   by: Guard
 - case: a priority class that is none
   spec: { pods: { priorityClassName: "A b" } }
-  error: "spec.pods.priorityClassName: is no object's name"
+  error: "spec.pods.priorityClassName: is not a valid object name"
   by: Guard
 - case: an annotation of the Service that is none
   spec: { service: { annotations: { "a b": c } } }
-  error: "spec.service.annotations.a b: is no key"
+  error: "spec.service.annotations.a b: is not a valid key"
   by: Guard
 - case: a volume of two sources
   spec: { podOverrides: { spec: { volumes: [{ name: extra, emptyDir: {}, secret: { secretName: s } }] } } }
@@ -286,11 +286,11 @@
   by: Guard
 - case: a volume twice
   spec: { podOverrides: { spec: { volumes: [{ name: extra, emptyDir: {} }, { name: extra, secret: { secretName: s } }] } } }
-  error: "spec.podOverrides.spec.volumes.extra: is there twice"
+  error: "spec.podOverrides.spec.volumes.extra: appears twice"
   by: Guard
 - case: a mount twice
   spec: { podOverrides: { spec: { containers: [{ name: member, volumeMounts: [{ name: tmp, mountPath: /a }, { name: tmp, mountPath: /a }] }] } } }
-  error: "spec.podOverrides.spec.containers.member.volumeMounts./a: is there twice"
+  error: "spec.podOverrides.spec.containers.member.volumeMounts./a: appears twice"
   by: Guard
 - case: a volume's name that is none
   spec: { podOverrides: { spec: { volumes: [{ name: Extra_1, emptyDir: {} }] } } }
@@ -298,7 +298,7 @@
   by: Guard
 - case: a label's key that is none
   spec: { podOverrides: { metadata: { labels: { "a b": x } } } }
-  error: "spec.podOverrides.metadata.labels.a b: is no key"
+  error: "spec.podOverrides.metadata.labels.a b: is not a valid key"
   by: Guard
 - case: a label's value that is none
   spec: { podOverrides: { metadata: { labels: { example.com/team: "a b" } } } }

@@ -1,23 +1,23 @@
-//! What a change of an object comes to, in words.
+//! A human-readable diff of two versions of an object.
 
 use serde_json::{Value, json};
 
 use crate::resources::ResourceType;
 
-/// A longer value is cut: who wants it whole gets the object.
+/// Longer values are truncated.
 const SHOWN: usize = 60;
 
-/// What is other than before.
+/// The changes to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// A field each, as `members 5 -> 3`.
+    /// One entry per changed field, such as `members 5 -> 3`.
     pub fields: Vec<String>,
-    /// What will be missed: members or data that go.
+    /// Warnings about members or data that will be removed.
     pub warnings: Vec<String>,
 }
 
 impl Difference {
-    /// Between two states of an object.
+    /// Compares two versions of an object.
     #[must_use]
     pub fn between(resource: &ResourceType, before: &Value, after: &Value) -> Self {
         let mut difference = Self::default();
@@ -30,7 +30,7 @@ impl Difference {
         names.sort();
         names.dedup();
         for name in names {
-            // Of the spec one speaks without saying so.
+            // Paths omit the `spec.` prefix.
             let path = if name == "spec" { "" } else { name };
             difference.compare(resource, path, &before[name], &after[name]);
         }
@@ -42,7 +42,7 @@ impl Difference {
         difference
     }
 
-    /// Whether nothing is.
+    /// Whether nothing changed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
@@ -77,7 +77,7 @@ impl Difference {
         if path.contains("retention.") && *after == json!("Delete") {
             let when = path.rsplit('.').next().unwrap_or_default();
             self.warnings.push(format!(
-                "{path} is Delete from now on: the data of members goes {}",
+                "{path} is now Delete: the members' data is deleted {}",
                 match when {
                     "whenScaled" => "when they are scaled in",
                     _ => "with the resource",
@@ -97,11 +97,11 @@ impl Difference {
         {
             let data = match after.pointer("/spec/storage/retention/whenScaled") {
                 Some(policy) if policy == "Delete" => "with their data",
-                _ => "their data stays",
+                _ => "their data is kept",
             };
             let unit = path.last().map_or("members", String::as_str);
             self.warnings.push(format!(
-                "{unit} {old} -> {new}: {} {unit} go, {data}",
+                "{unit} {old} -> {new}: {} {unit} are removed, {data}",
                 old - new
             ));
         }
@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(less.fields, ["members 5 -> 3"]);
         assert_eq!(
             less.warnings,
-            ["members 5 -> 3: 2 members go, their data stays"]
+            ["members 5 -> 3: 2 members are removed, their data is kept"]
         );
         let more = between(&object(3, "Retain"), &object(5, "Retain"));
         assert_eq!((more.fields.len(), more.warnings.len()), (1, 0));

@@ -1,9 +1,9 @@
-//! A request to a member's admin listener, whatever it asks for, and how one is refused.
+//! Generic admin requests, and the problem details of a refusal.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// `POST /admin/{path}` with a JSON body. What can be asked is a group's ([`crate::GroupRequest`]) or a kind's own.
+/// `POST /admin/{path}` with a JSON body: a [`crate::GroupRequest`] or a kind-specific request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MemberRequest {
     /// A stable name, for events, metric labels and counters.
@@ -32,7 +32,7 @@ pub struct Problem {
     /// A stable name, as `https://quorate.dev/problems/outcome-unknown`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// The same in a few words.
+    /// A short summary.
     pub title: String,
     /// The HTTP status.
     pub status: u16,
@@ -46,5 +46,5 @@ pub struct Problem {
     pub leader: Option<String>,
 }
 
-/// What every [`Problem::kind`] begins with.
+/// The prefix of every [`Problem::kind`].
 pub const PROBLEM_BASE: &str = "https://quorate.dev/problems/";

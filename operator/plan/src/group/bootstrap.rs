@@ -1,5 +1,5 @@
-//! Forming the group: once. The founder is written to status, then to its claim, then status says that it is asked, and
-//! only then it is, so that whoever decides next, with whatever is left of the two, asks nobody else.
+//! Bootstraps the Raft group exactly once. The operator records the founder in status, annotates its claim, records the
+//! request in status, and only then sends it. If either record survives, no later reconcile bootstraps another member.
 
 use quorate_wire::{Bootstrap, GroupRequest, MemberState};
 
@@ -32,7 +32,7 @@ impl<'a> Group<'a> {
                 id: id.unwrap_or_default(),
                 asked: true,
             };
-            // What was published while it was formed reached every pod; from now on they may be lost one by one.
+            // Every pod has the template that was applied during bootstrap. From now on, restarts happen one at a time.
             return founder.written(self, true).and(take_back(view));
         }
         if let Err(refused) = may_populate(view, view.wanted()) {
@@ -49,28 +49,27 @@ impl<'a> Group<'a> {
         })
     }
 
-    /// Nobody was asked yet: as many pods as are wanted, all at the newest revision.
+    /// Before any bootstrap request: creates the desired number of pods, all at the newest revision.
     ///
-    /// Below a partition pods come back at the controller's current revision, which is the very first one until an update
-    /// was complete. It must be one that ran, or an eviction could bring back one that never did; a set without pods makes
-    /// the newest current.
+    /// Pods below the partition return at the StatefulSet's current revision, which is the first one until an update completes.
+    /// That revision must work, or an eviction could bring back a broken one. Scaling to zero makes the newest revision current.
     fn make_pods(&self) -> Step {
         let (view, pool) = (&self.view, self.view.pool.name.name);
         let step = Step::default().partition(pool, 0);
         if view.is_between_revisions() {
-            let words = "a revision that was never seen to run is given up: the pods are made anew";
+            let words = "recreating the pods, because their revision never ran and was superseded";
             return step
                 .replicas(pool, 0)
                 .and(Step::waits(Reason::FORMING, words));
         }
         // A revert makes the old revision the newest again; the controller leaves a pod alone that is not ready.
         let is_outdated = |member: &Member<'_>| member.pod.is_some() && !view.is_at_update(member);
-        let words = "a pod of a revision that is given up is replaced";
+        let words = "replacing a pod of an abandoned revision";
         step.replicas(pool, view.wanted())
             .and(self.replace_one(is_outdated, words))
     }
 
-    /// The founder may have been asked already, and the group may have grown: no pod is taken away that runs.
+    /// The bootstrap may have happened and the group may have grown, so no running pod is deleted.
     fn keep_pods(&self, founder: Option<&Founder>) -> Step {
         let view = &self.view;
         let step = if self.is_known_to_others(founder) {
@@ -79,12 +78,12 @@ impl<'a> Group<'a> {
             let replicas = view.base(self.floor()).replicas.max(view.wanted());
             Step::default().replicas(view.pool.name.name, replicas)
         };
-        // Without a partition nothing is left behind, but the StatefulSet's controller may wait for it all the same.
+        // With partition 0 no pod is stranded, but the StatefulSet controller may still wait for it.
         let is_given_up = |member: &Member<'a>| {
             is_left_behind(self, member) || (view.partition() == 0 && !view.is_at_update(member))
         };
         let is_startless = |member: &Member<'a>| is_given_up(member) && member.does_not_start();
-        let words = "a pod that does not start, of a revision that is given up, is replaced";
+        let words = "replacing a pod that fails to start at an abandoned revision";
         step.and(self.replace_one(is_startless, words))
     }
 
@@ -96,15 +95,15 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Whether any claim but the founder's knows a group: then it was formed once, and its members are silent now.
+    /// Whether a claim other than the founder's names a group. If so, the group exists and its members are unreachable.
     fn is_known_to_others(&self, founder: Option<&Founder>) -> bool {
         self.view.members.values().any(|member| {
             marks::is_counted(member) && founder.is_none_or(|founder| !founder.marked(member))
         })
     }
 
-    /// One that is there, written to status with nothing done yet: the one whose claim says so already, as that mark must
-    /// not outlive the choice, or that with the lowest ordinal. Takes the place of a founder that was never asked.
+    /// Records an empty member as founder in status, replacing one that never got the request. It prefers a member whose claim
+    /// has the founder annotation, which must not outlive the choice, and then the lowest ordinal.
     fn choose(&self, before: Option<&Founder>) -> Step {
         if let Err(refused) = may_bootstrap(self, before.filter(|founder| !founder.asked)) {
             return Step::attempt(Reason::FORMING, Err(refused), "", None);
@@ -127,7 +126,7 @@ impl<'a> Group<'a> {
             .bootstrap(member, id)
             .filter(|_| planted!(BootstrapWithoutIntent));
         let words = format!(
-            "{} will found the group",
+            "{} will bootstrap the group",
             self.view.pod_name(member.ordinal)
         );
         founder
@@ -136,7 +135,7 @@ impl<'a> Group<'a> {
             .and(Step::waits(Reason::FORMING, words))
     }
 
-    /// Marks the founder's claim; says in status that the founder is asked; asks it when status and claim say the same.
+    /// Annotates the founder's claim, records the request in status, and sends it once status and claim agree.
     fn found(&self, mut founder: Founder) -> Step {
         let view = &self.view;
         let in_status = self.record.is_some();
@@ -151,7 +150,7 @@ impl<'a> Group<'a> {
                 return self.choose(Some(&founder));
             }
             let allowed = allowed.and_then(|()| if in_status { lost(&founder.id) } else { Ok(()) });
-            let words = "the founder is known again from its claim";
+            let words = "restored the bootstrap member from its claim";
             return founder.written(self, false).and(Step::attempt(
                 Reason::FORMING,
                 allowed,
@@ -165,14 +164,17 @@ impl<'a> Group<'a> {
             (marks::FOUNDER.to_owned(), "true".to_owned()),
         ];
         let Some(claim) = member.claim else {
-            return Step::waits(Reason::FORMING, "waiting to see the founder's claim");
+            return Step::waits(
+                Reason::FORMING,
+                "waiting to observe the bootstrap member's claim",
+            );
         };
         let pod = view.pod_name(member.ordinal);
         if let Some(mark) = mark(view, claim, annotations.into()) {
-            let words = format!("{pod} is chosen to found the group");
+            let words = format!("{pod} is chosen to bootstrap the group");
             return Step::attempt(Reason::FORMING, allowed, words, [mark]);
         }
-        let words = format!("{pod} founds the group");
+        let words = format!("{pod} bootstraps the group");
         if founder.asked || planted!(AsksBeforeSayingSo) {
             let ask = self.bootstrap(member, &founder.id);
             return Step::attempt(Reason::FORMING, allowed, words, ask);
@@ -196,13 +198,12 @@ impl<'a> Group<'a> {
     }
 }
 
-/// It may have formed the group before its disk went, and taken writes: nobody but a person may decide that they do
-/// not matter.
+/// The founder may have bootstrapped and accepted writes before its disk was lost. Only the user may discard them.
 fn lost(founder: &str) -> Result<(), Refusing> {
     refuse(
         Refusal::GroupKnown,
         format!(
-            "the disk of the founder {founder} is gone, and it may have formed the group: delete the resource and create it anew"
+            "the disk of the bootstrap member {founder} is lost, and it may have formed the group: delete the resource and create it again"
         ),
     )
 }

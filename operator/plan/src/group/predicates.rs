@@ -1,5 +1,4 @@
-//! What must hold before each act on the group. Every refusal names itself: it becomes a condition, an event and a metric
-//! label.
+//! Safety checks for actions on a Raft group. Each refusal becomes a condition, an event and a metric label.
 
 use quorate_wire::MemberState;
 
@@ -10,8 +9,7 @@ use crate::planted::planted;
 use crate::pool::claims::get;
 use crate::pool::{Member, Refusing, refuse};
 
-/// A group may be formed: whoever could know of one has been asked, and knows none. `founder` is the one that was
-/// chosen already, whose own claim may say so.
+/// Checks that every future voter is empty and that no claim names a group, except that of the chosen `founder`.
 pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Result<(), Refusing> {
     if planted!(BootstrapIgnoresClaims) {
         return Ok(());
@@ -23,7 +21,7 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
             let pod = view.pod_name(member.ordinal);
             return refuse(
                 Refusal::GroupKnown,
-                format!("the claim of {pod} knows a group: waiting for its members"),
+                format!("the claim of {pod} belongs to an existing group: waiting for its members"),
             );
         }
     }
@@ -41,7 +39,7 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
                 let why = member.silence.unwrap_or("it has no pod");
                 return refuse(
                     Refusal::MemberSilent,
-                    format!("nobody can tell what is on the disk of {pod}: {why}"),
+                    format!("cannot tell what is on the disk of {pod}: {why}"),
                 );
             }
         }
@@ -49,12 +47,12 @@ pub(super) fn may_bootstrap(group: &Group<'_>, founder: Option<&Founder>) -> Res
     Ok(())
 }
 
-/// The configuration may be changed: somebody leads, and no other change is under way.
+/// Checks that the group has a leader and no membership change in progress.
 pub(super) fn may_change<'g, 'a>(group: &'g Group<'a>) -> Result<&'g Lead<'a>, Refusing> {
     let Some(lead) = &group.lead else {
         return refuse(
             Refusal::NoLeader,
-            "no member leads with a quorum behind it: nothing is changed before one does",
+            "the group has no leader with a quorum, so nothing is changed",
         );
     };
     if lead.is_changing() {
@@ -67,7 +65,7 @@ pub(super) fn may_change<'g, 'a>(group: &'g Group<'a>) -> Result<&'g Lead<'a>, R
     Ok(lead)
 }
 
-/// A learner may vote: it holds the log, and with it the voters that count are still a quorum.
+/// Checks that a learner is caught up, and that the group keeps its quorum after the promotion.
 pub(super) fn may_promote(
     group: &Group<'_>,
     member: &Member<'_>,
@@ -84,14 +82,14 @@ pub(super) fn may_promote(
     {
         return refuse(
             Refusal::LearnerBehind,
-            format!("{pod} does not hold the log yet"),
+            format!("{pod} has not caught up yet"),
         );
     }
     if !lead.has_quorum_after_promoting(id) {
         return refuse(
             Refusal::QuorumAtRisk,
             format!(
-                "with {pod} as a voter, those that are healthy would be no quorum: {}",
+                "with {pod} as a voter, the healthy voters would not be a quorum; {}",
                 lead.lacking(&pod)
             ),
         );
@@ -105,14 +103,14 @@ pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), R
     if lead.id == id {
         return refuse(
             Refusal::LeaderInPlace,
-            format!("{pod} leads: leadership is handed over first"),
+            format!("{pod} is the leader: leadership must be transferred first"),
         );
     }
     if !planted!(RemovesTheUnreachable) && !lead.has_quorum_after_removing(id) {
         return refuse(
             Refusal::QuorumAtRisk,
             format!(
-                "without {pod} the healthy voters would be no quorum: {}",
+                "without {pod} the healthy voters would not be a quorum; {}",
                 lead.lacking(pod)
             ),
         );
@@ -120,8 +118,8 @@ pub(super) fn may_remove(group: &Group<'_>, pod: &str, id: &str) -> Result<(), R
     Ok(())
 }
 
-/// A voter may be restarted: the others are a quorum without it, and it does not lead. The restart of a group of one is
-/// always allowed, and said aloud by the caller.
+/// Checks that the others are a quorum without this voter, and that it does not lead. A sole voter may always restart,
+/// and the caller reports the outage.
 pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     if group.lead.is_none() && is_alone(group, member) {
         return Ok(());
@@ -138,7 +136,7 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
         return refuse(
             Refusal::QuorumAtRisk,
             format!(
-                "without {pod} the healthy, caught-up voters would be no quorum: {}",
+                "without {pod} the healthy, caught-up voters would not be a quorum; {}",
                 lead.lacking(&pod)
             ),
         );
@@ -146,14 +144,13 @@ pub(super) fn may_restart(group: &Group<'_>, member: &Member<'_>) -> Result<(), 
     if lead.id == voter.id {
         return refuse(
             Refusal::LeaderInPlace,
-            format!("{pod} leads: leadership is handed over first"),
+            format!("{pod} is the leader: leadership must be transferred first"),
         );
     }
     Ok(())
 }
 
-/// What is on a member's disk may go, or make way: it is no use to the group, and the others are a healthy quorum without
-/// it.
+/// Checks that a member's damaged data may be deleted or quarantined: the others are a healthy quorum without it.
 pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     if planted!(WipesWithoutQuorum) {
         return Ok(());
@@ -165,7 +162,7 @@ pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Ref
     };
     if !lead.has_quorum_without(Some(&voter.id)) {
         let words = format!(
-            "{pod} is damaged, and its disk may be needed, for the others are no healthy quorum: {}",
+            "{pod} is damaged, but its disk is kept, because the others are not a healthy quorum; {}",
             lead.lacking(&pod)
         );
         return refuse(Refusal::QuorumAtRisk, words);
@@ -173,7 +170,7 @@ pub(super) fn may_wipe(group: &Group<'_>, member: &Member<'_>) -> Result<(), Ref
     Ok(())
 }
 
-/// A member's disk may be replaced, with all that is on it.
+/// Checks that a member's whole disk may be replaced, including data outside the Raft log.
 pub(super) fn may_replace_disk(group: &Group<'_>, member: &Member<'_>) -> Result<(), Refusing> {
     may_wipe(group, member)?;
     let Some(beside) = group.spec.beside else {
@@ -181,13 +178,12 @@ pub(super) fn may_replace_disk(group: &Group<'_>, member: &Member<'_>) -> Result
     };
     let pod = group.view.pod_name(member.ordinal);
     let words = format!(
-        "the disk of {pod} is of no use to the group, but holds {beside}: delete its claim and its pod if others have all of that"
+        "the disk of {pod} is unusable for the group, but holds {beside}: delete its claim and its pod if other members have copies"
     );
     refuse(Refusal::QuorumAtRisk, words)
 }
 
-/// Whether this is the only member that the group counts on, by the marks on the claims: then nobody else can lead, and
-/// only a restart helps.
+/// Whether the claims show this as the group's only member. No other can lead then, and only a restart helps.
 fn is_alone(group: &Group<'_>, member: &Member<'_>) -> bool {
     let mut counted = group
         .view

@@ -1,4 +1,4 @@
-//! Members that need nobody's vote: each serves by itself, and one at a time may be away.
+//! Pools without a Raft group: each member serves alone, and at most one may be down at a time.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +26,8 @@ pub struct Independent<'a> {
 }
 
 impl<'a> Independent<'a> {
-    /// `drain` is what a member is asked for before it leaves, again and again, until it names nothing any more that this
-    /// would interrupt. One that is asked no longer stays after all, and must take up work again by itself.
+    /// `drain` is sent repeatedly to a leaving member until it reports no restart blockers. If the requests stop, the member
+    /// stays, and must resume work by itself.
     pub fn new(view: View<'a>, drain: Option<MemberRequest>) -> Self {
         Self {
             view,
@@ -36,25 +36,25 @@ impl<'a> Independent<'a> {
         }
     }
 
-    /// What must hold outside of this pool before any member that serves may go.
+    /// Sets a precondition, from outside this pool, for disrupting a serving member.
     #[must_use]
     pub fn provided(self, provided: Result<(), Refusing>) -> Self {
         Self { provided, ..self }
     }
 
-    /// Who is there.
+    /// The observed members.
     pub fn census(&self) -> &Census<'a> {
         &self.view.census
     }
 
-    /// Claims go with the resource or stay, as is specified.
+    /// Sets the claims' owner references by the retention policy.
     pub fn mark(&self) -> Step {
         claims::update(&self.view, |_| BTreeMap::new())
     }
 
-    /// Where nobody ever served and a revision is given up, the pods are made anew: below a partition they come back at the
-    /// revision that the controller takes for the stable one, and that must be one that ran. Until the controller gets to it
-    /// seconds may pass: who is only down for a moment, or has yet to start, would serve by then.
+    /// Recreates all pods if the first revision never served and was superseded. Pods below the partition return at the
+    /// StatefulSet's current revision, which must be one that works. The controller may take seconds to act, so this first
+    /// waits for members that are only starting or briefly down.
     pub fn form(&self) -> Step {
         let view = &self.view;
         let served = view.old.is_some_and(|old| old.stable.is_some());
@@ -77,14 +77,14 @@ impl<'a> Independent<'a> {
             let words = "waiting to see whether the first revision runs";
             return Step::waits(Reason::FORMING, words);
         }
-        let words = "a revision that was never seen to run is given up: the pods are made anew";
+        let words = "recreating the pods, because their revision never ran and was superseded";
         Step::waits(Reason::FORMING, words)
             .replicas(view.pool.name.name, 0)
             .partition(view.pool.name.name, 0)
     }
 
-    /// Damaged members are made anew, unless they have volumes: what is on those is nowhere else, and a person's to give up. And
-    /// pods that nothing else brings back.
+    /// Replaces stranded pods, and damaged members without volumes. A volume holds the only copy of its data, so only the
+    /// user may delete it.
     pub fn repair(&self) -> Step {
         one_by_one(self.view.members.values(), |member| {
             let pod = self.view.pod_name(member.ordinal);
@@ -92,11 +92,12 @@ impl<'a> Independent<'a> {
             match member.state() {
                 Some(MemberState::Damaged) if self.view.pool.storage.is_none() => {
                     let words =
-                        format!("{pod} is damaged: its disk is replaced, with what is on it");
+                        format!("{pod} is damaged: replacing its disk and deleting its data");
                     Step::attempt(Reason::REPAIRING, allowed(), words, wipe(member))
                 }
                 Some(MemberState::Removed) => {
-                    let words = format!("{pod} starts anew, with what was on its disk set aside");
+                    let words =
+                        format!("restarting {pod} as an empty member; its old data is quarantined");
                     Step::attempt(Reason::REPAIRING, Ok(()), words, restart(member))
                 }
                 _ => left_behind(self, member),
@@ -104,7 +105,7 @@ impl<'a> Independent<'a> {
         })
     }
 
-    /// Out at once, in one by one.
+    /// Scales out all at once, and in one member at a time.
     pub fn scale(&self) -> Step {
         let view = &self.view;
         let (wanted, pool) = (view.wanted(), view.pool.name.name);
@@ -114,7 +115,7 @@ impl<'a> Independent<'a> {
             let step = Step::attempt(
                 Reason::SCALING,
                 allowed.clone(),
-                format!("{wanted} pods are made"),
+                format!("scaling out to {wanted} pods"),
                 None,
             );
             return match allowed {
@@ -127,7 +128,7 @@ impl<'a> Independent<'a> {
             .range(replicas..)
             .find(|(_, m)| m.pod.is_some());
         if let Some((ordinal, _)) = leaving {
-            let words = format!("waiting for {} to be gone", view.pod_name(*ordinal));
+            let words = format!("waiting for {} to terminate", view.pod_name(*ordinal));
             return Step::waits(Reason::SCALING, words);
         }
         if replicas == wanted {
@@ -137,7 +138,7 @@ impl<'a> Independent<'a> {
         let pod = view.pod_name(last.ordinal);
         let allowed = spares_clients(view).and_then(|()| self.may_lose(&last, Loss::Leave));
         match allowed {
-            Ok(()) => Step::attempt(Reason::SCALING, Ok(()), format!("{pod} goes"), None)
+            Ok(()) => Step::attempt(Reason::SCALING, Ok(()), format!("removing {pod}"), None)
                 .replicas(pool, replicas - 1),
             Err(refused) => self
                 .prepare(&last, Loss::Leave, &refused)
@@ -145,8 +146,7 @@ impl<'a> Independent<'a> {
         }
     }
 
-    /// What is done for members that are alone in their resource, in which order: repaired first, then upgraded, then scaled.
-    /// Volumes, where there are any, grow whatever else is under way.
+    /// The phases of a resource with only this pool: repair, upgrade, scale. Volume expansion runs alongside all of them.
     pub(crate) fn phases(&self) -> Step {
         let progress = Step::first_busy(&[
             &|_| self.mark(),
@@ -165,14 +165,14 @@ impl<'a> Independent<'a> {
         member.status.is_some_and(|status| status.ready)
     }
 
-    /// Whether it serves by its own account, or by its kubelet's where the operator does not reach it.
+    /// Whether the member reports ready. Falls back to pod readiness if the operator cannot reach it.
     fn is_up(&self, member: &Member<'_>) -> bool {
         let said = member.status.map(|status| status.ready);
         said.unwrap_or(member.is_ready())
     }
 
-    /// What it says that its leaving would interrupt. With a drain, silence says nothing: only one whose process cannot
-    /// run has certainly no work in hand.
+    /// Whether the member has no work that its removal would interrupt. With a drain, an unreachable member counts as busy,
+    /// unless its process cannot run.
     fn has_nothing_left(&self, member: &Member<'a>) -> Result<(), Refusing> {
         let view = &self.view;
         let needs_no_answer = self.drain.is_none() || view.pool.heedless;
@@ -181,12 +181,11 @@ impl<'a> Independent<'a> {
         }
         let pod = view.pod_name(member.ordinal);
         let why = member.silence.unwrap_or("it has no pod");
-        let words = format!("nobody can tell whether {pod} has work in hand: {why}");
+        let words = format!("cannot tell whether {pod} has work in progress: {why}");
         refuse(Refusal::MemberSilent, words)
     }
 
-    /// Those that do not serve among the wanted that were made: scaling out waits for an upgrade, so that an upgrade must
-    /// not wait for it.
+    /// The desired ordinals that exist and do not serve. Scale-out waits for an upgrade, so an upgrade must not wait for it.
     fn missing(&self) -> Vec<i32> {
         let wanted = self.view.wanted();
         let made = self.view.replicas().unwrap_or(wanted);
@@ -221,8 +220,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         self.serves(member)
     }
 
-    /// Who does not serve is no loss: else two that do not would wait for one another for ever. What is on its disk is
-    /// something else.
+    /// A member that is down may always restart, or two of them would wait for each other forever. Its data is still protected.
     fn may_lose(&self, member: &Member<'a>, loss: Loss) -> Result<(), Refusing> {
         let is_up = self.is_up(member);
         if is_up || matches!(loss, Loss::Wipe | Loss::Leave) {
@@ -234,7 +232,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         let missing = self.missing();
         if let Some(other) = missing.iter().find(|other| **other != member.ordinal) {
             let words = format!(
-                "{} does not serve: no other may go",
+                "{} is not serving, so no other member may be disrupted",
                 self.view.pod_name(*other)
             );
             return refuse(Refusal::MembersMissing, words);
@@ -252,7 +250,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         }
         let pod = self.view.pod_name(member.ordinal);
         let ask = Action::ask(&pod, member, request)?;
-        let words = format!("{pod} is drained before it goes");
+        let words = format!("draining {pod} before its removal");
         let step = Step::attempt(Reason::SCALING, Ok(()), words, [ask]);
         Some(Step::refused(refused.clone()).and(step))
     }
@@ -266,8 +264,9 @@ impl<'a> Crew<'a> for Independent<'a> {
             None => Ok(()),
             Some(missing) => {
                 let pod = self.view.pod_name(*missing);
-                let words =
-                    format!("the StatefulSet is made anew when all serve, and {pod} does not");
+                let words = format!(
+                    "recreating the StatefulSet needs all members serving, and {pod} is not"
+                );
                 refuse(Refusal::MembersMissing, words)
             }
         }
@@ -286,7 +285,7 @@ impl<'a> Crew<'a> for Independent<'a> {
         let nobody = !members.any(|member| self.serves(member));
         nobody.then(|| Outage {
             reason: Reason::FORMING,
-            brief: "no member serves yet".to_owned(),
+            brief: "no member is serving yet".to_owned(),
             trouble: None,
         })
     }
@@ -303,11 +302,11 @@ impl<'a> Crew<'a> for Independent<'a> {
     }
 
     fn lacks(&self, _: &Member<'a>) -> &'static str {
-        "it never gets ready"
+        "it does not become ready"
     }
 
     fn whole(&self) -> String {
-        format!("{} members serve", self.view.wanted())
+        format!("{} members are serving", self.view.wanted())
     }
 
     fn is_to_scale(&self) -> bool {
