@@ -55,6 +55,7 @@ mod tests {
             cluster_domain: "cluster.local".into(),
             default_image: "member:1".into(),
             operator_namespace: None,
+            platform: crate::Platform::Kubernetes,
         };
         let desired =
             Desired::<CommitLogs>::of(serde_json::from_value(resource).unwrap(), &env).unwrap();

@@ -516,9 +516,9 @@ async fn an_override_may_span_several_units() {
 async fn capacity_rejections_are_exported_under_both_names() {
     let registry = Registry::new();
     let metrics = Metrics::new(&registry).unwrap();
-    let rulebook = Arc::new(Rulebook::new(rules(1, RULES), (1, 2), metrics.clone()));
-    let ledger = (Arc::new(Ledger::new(100)), 100);
-    let limiter = Arc::new(Limiter::new(rulebook, ledger, None, metrics));
+    let rule_store = Arc::new(RuleStore::new(rules(1, RULES), (1, 2), metrics.clone()));
+    let store = (Arc::new(CounterStore::new(100)), 100);
+    let limiter = Arc::new(Limiter::new(rule_store, store, None, metrics));
     let mut rejected = 0;
     for tenant in 0..1000 {
         let body = json!({ "descriptor": { "tenant": tenant.to_string() } });

@@ -35,7 +35,7 @@ pub struct Metrics {
     pub damaged: IntCounter,
     partitions: IntGauge,
     offline: IntGauge,
-    under_replicated: IntGauge,
+    lagging: IntGauge,
     unassigned: IntGauge,
     clients: IntGauge,
     leaders: IntGauge,
@@ -122,7 +122,7 @@ impl Metrics {
                 "quorate_commit_log_offline_partitions",
                 "Offline partitions: corrupt, failed or without a leader. The lowest live broker adds those with no live replica",
             )?,
-            under_replicated: gauge(
+            lagging: gauge(
                 "quorate_commit_log_lagging_partitions",
                 "Under-replicated partitions in which this broker is a follower outside the ISR",
             )?,
@@ -162,7 +162,7 @@ impl Metrics {
         self.partitions.set(report.partitions as i64);
         self.offline
             .set((report.offline.len() + report.without_live_replica) as i64);
-        self.under_replicated.set(report.under_replicated as i64);
+        self.lagging.set(report.under_replicated as i64);
         self.unassigned.set(report.unassigned as i64);
         self.clients.set(report.clients as i64);
     }

@@ -94,18 +94,18 @@ fn a_group_overview_shows_consumer_lag() {
 
 #[test]
 fn the_leader_counts_partitions_whose_isr_has_shrunk() {
-    let (mut lab, client) = Lab::with_groups();
-    lab.ask(client, 9, &produce("a", Stamp::NONE));
+    let (mut lab, client) = Harness::with_groups();
+    lab.request(client, 9, &produce("a", ProducerStamp::NONE));
     let own = lab.broker.settings.broker;
     let mut counts = |leader: i32, isr: &[i32]| {
-        let state = std::sync::Arc::make_mut(&mut lab.broker.seat.state);
+        let state = std::sync::Arc::make_mut(&mut lab.broker.lifecycle.metadata);
         let topic = state.topics.get_mut("t").unwrap();
-        topic.least_in_sync = 2;
+        topic.min_isr = 2;
         topic.partitions.truncate(1);
         let partition = &mut topic.partitions[0];
         partition.replicas = vec![own, 8, 9];
         partition.leader = leader;
-        partition.in_sync = isr.iter().copied().collect();
+        partition.isr = isr.iter().copied().collect();
         let stats = lab.broker.isr_stats();
         (stats.under_replicated, stats.under_min_isr)
     };
